@@ -5,7 +5,7 @@ import { FLAGS } from "../../src/cli/flags.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { command } from "../support/same_thread.ts";
 import { checkConfiguration } from "./configuration.ts";
-import { leadOf, withParents } from "./merging.ts";
+import { leadOf, withParents, withPrevious } from "./merging.ts";
 import { type Example, examples, pages, ROOT, writtenYaml } from "./pages.ts";
 
 /** `tests/compat` runs this file in a release's tree, where only the executable is today's. */
@@ -58,7 +58,7 @@ for (const page of pages()) {
     for (const [, code] of source.matchAll(/`([^`\n]+)`/g)) checkNames(code);
     let before: string | undefined;
     for (const example of examples(page, source)) {
-      await t.step(`line ${example.line}`, () => check(example, before));
+      await t.step(`line ${example.line}`, () => check(withPrevious(example), before));
       if (example.language === "yaml" && /^(broker|channels):/m.test(example.text)) {
         before = example.text;
       }

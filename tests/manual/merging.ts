@@ -35,6 +35,14 @@ export function leadOf({ page, line }: Example): string {
     .trimEnd().split("\n\n").at(-1)!.replaceAll("\n", " ");
 }
 
+/** Returns a YAML block, after the page's previous one if its paragraph says that it needs that. */
+export function withPrevious(example: Example): Example {
+  if (!leadOf(example).includes("builds on the previous example")) return example;
+  const previous = examples(example.page)
+    .findLast(({ language, line }) => language === "yaml" && line < example.line)!;
+  return { ...example, text: previous.text + example.text };
+}
+
 export function withParents(text: string, lead: string): string {
   const parent = Object.entries(PARENTS).find(([words]) => text[0] === " " && lead.includes(words));
   return (parent?.[1] ?? "") + text;
@@ -66,7 +74,7 @@ export function blocksFor(startingFile: string): Block[] {
       if (example.language !== "yaml" || /^roles:/m.test(example.text)) return [];
       const lead = leadOf(example);
       const isMeant = (ONLY_FOR.exec(lead)?.[1] ?? startingFile) === startingFile;
-      return isMeant && !lead.includes(NOT_MERGED) ? [blockOf(example, lead)] : [];
+      return isMeant && !lead.includes(NOT_MERGED) ? [blockOf(withPrevious(example), lead)] : [];
     });
   });
 }
