@@ -111,8 +111,9 @@ export class Browser implements AsyncDisposable {
     return this.#ask("evaluate", { expression });
   }
 
-  screenshot(path: string): Promise<void> {
-    return this.#ask("screenshot", { path });
+  /** Saves the whole page, or its top `height` pixels. */
+  screenshot(path: string, height?: number): Promise<void> {
+    return this.#ask("screenshot", { path, height });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -110,8 +110,9 @@ const commands = {
   choose: ({ selector, value }) => page.locator(selector).selectOption(value),
   press: ({ key }) => page.keyboard.press(key),
   evaluate: ({ expression }) => page.evaluate(expression),
-  async screenshot({ path }) {
-    await page.screenshot({ path, fullPage: true });
+  async screenshot({ path, height }) {
+    const clip = height && { x: 0, y: 0, width: page.viewportSize().width, height };
+    await page.screenshot({ path, clip, fullPage: true });
   },
 };
 
