@@ -18,7 +18,7 @@ import { ask, basic, RawHttp } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { devices, others, servers, tls } from "../support/tls_listeners.ts";
 import { until } from "../support/wait.ts";
-import { askAt, Gateway, headOf } from "./gateway.ts";
+import { askAt, headOf } from "./gateway.ts";
 
 const PAGE = "rfcs/manual/http.md";
 const LOCAL = "mqtt: {listen: {tcp: {}}}";
