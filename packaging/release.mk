@@ -1,12 +1,13 @@
 # The targets for packages and releases. The Makefile includes this file, so run them from the root.
 #
 #   make deb, make npm   packages in dist/
+#   make headline        measures the figures of the README
 #   make test-release    the tests that CI leaves to a release
 #   make release         builds every download, and tests those files
 
 .PHONY: deb npm test-built small-debian test-packages test-alone test-arm64 release-check release \
 	test-release release-files built-and-benches test-stand-in compat-distinct test-unreleased \
-	tagged-release
+	tagged-release headline
 
 deb: TARGETS := $(LINUX)
 deb: build
@@ -58,6 +59,13 @@ test-stand-in: TESTED := $(STAND_IN)/saguin
 test-stand-in:
 	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files compat' \
 	  TESTED="$(TESTED)" ARGS='$(RELEASED)' $(EXECUTABLE)
+
+# Builds the executable and measures it beside its peers, on a quiet machine. It writes the figures
+# into the README and bench/RESULTS.md.
+headline: TARGETS := $(HOST)
+headline: build
+	bench/support/peers.sh
+	$(EXECUTABLE) $(BENCH) bench/peers.ts --write
 
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
 release-check: dependencies
