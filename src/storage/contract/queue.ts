@@ -69,8 +69,8 @@ export interface QueueStore extends RecordStore {
   setMaxBytes(bytes: number | undefined): void;
   setBackoff(backoff: Backoff): void;
   setMaxAttempts(attempts: number): void;
-  /** Makes offers pass over the jobs that `isSkipped` chooses, until a call without it. */
-  skip(isSkipped?: (message: Message) => boolean): void;
+  /** Makes offers pass over the jobs that `isSkipped` chooses and those below `from`, until the next call. */
+  skip(isSkipped?: (message: Message) => boolean, from?: Offset): void;
   /**
    * Marks the available job with the lowest offset as being delivered. Returns undefined if no job
    * is available at `now` (monotonic ms). A job that has used all its attempts is never chosen.

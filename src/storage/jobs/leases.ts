@@ -132,9 +132,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     if (attempts > this.#maxAttempts) this.#scanFrom = 0;
     this.#maxAttempts = attempts;
   }
-  skip(isSkipped?: (message: Message) => boolean): void {
+  skip(isSkipped?: (message: Message) => boolean, from: Offset = 0): void {
     this.#isSkipped = isSkipped;
-    this.#scanFrom = 0;
+    this.#scanFrom = from;
     this.#available?.();
   }
   nextRetryAt(): number {

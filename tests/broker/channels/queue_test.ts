@@ -677,10 +677,15 @@ Deno.test("a start frees half of a full queue, and a new job passes the expired 
   const move = store.deadLetter.bind(store);
   store.deadLetter = (...values) => disk.promise.then(() => move(...values));
   moves.moveBacklog();
+  await quiet();
+  const read = store.rows.read.bind(store.rows);
+  const readFrom = [];
+  store.rows.read = (from, ...rest) => (readFrom.push(from), read(from, ...rest));
   const worker = rig.worker("w");
   rig.publish("new");
   await rig.time.pass(MOMENT);
   assert.deepEqual(offered(worker), ["new"]);
+  assert.deepEqual(readFrom, [1_001], "no expired job is read for it");
   disk.resolve();
   await rig.time.pass(MOMENT);
   assert.equal((await rig.deadLetters()).length, 1_000);

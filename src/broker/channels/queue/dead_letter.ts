@@ -24,6 +24,9 @@ const SWEEP_JOBS = 32;
 /** Moving so many expired jobs delays the first client by less than a tenth of a second. */
 const JOBS_BEFORE_CLIENTS = 256;
 
+/** A new job with so short an age limit could expire while offers read past a long backlog. */
+const SHORT_LIFE_MS = 5 * 60_000;
+
 interface JobFailure {
   readonly queue: string;
   readonly filter: string;
@@ -206,10 +209,25 @@ export class DeadLetterMoves {
 
   /** Moves the jobs that a start has left. Newer jobs do not wait behind them. */
   moveBacklog(): void {
-    const { clock } = this.context;
-    this.store.skip((message) => this.isOverdue(message));
-    this.#backlog = withoutStep(clock, () => this.sweep(clock.wall()))
-      .finally(() => this.store.skip());
+    const { store, context: { clock }, policy: { jobExpiresAfterMs = Infinity } } = this;
+    const isOverdue = (message: Message) => this.isOverdue(message);
+    store.skip(isOverdue);
+    this.#backlog = withoutStep(clock, async () => {
+      if (jobExpiresAfterMs <= SHORT_LIFE_MS) store.skip(isOverdue, await this.#endOfExpired());
+      await this.sweep(clock.wall());
+    }).catch((error) => this.#failed(undefined, error)).finally(() => store.skip());
+  }
+
+  /** Bisects the queue. If the clock was set back, a job below the result may not have expired. */
+  async #endOfExpired(): Promise<Offset> {
+    let [low, high] = [0, this.store.next()];
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      const [job] = await this.store.read(middle, 1, 1);
+      if (job !== undefined && this.isOverdue(job.message)) low = job.offset + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** Ends a sweep after its current batch. The next start moves the rest. */
