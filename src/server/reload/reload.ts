@@ -10,9 +10,11 @@ import type { Settings } from "../../config/settings.ts";
 import { type Loading, loadingConfiguration } from "../../config/load.ts";
 import { NamedFiles } from "../../config/named_files.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
+import { Pace } from "../../platform/async/pace.ts";
 import { inSlices } from "../../platform/async/steps.ts";
 import { awaitFiles, withFiles } from "../../platform/file_timeouts.ts";
 import { errorText, type Log, type LogfmtLog } from "../../platform/log/log.ts";
+import { systemClock } from "../../platform/time/clock.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
 import { renewCertificates } from "../services/certificates.ts";
 
@@ -82,11 +84,14 @@ export async function reload(
   }
   const old = running.inForce.configuration;
   const now = loading.configuration;
+  const pace = new Pace(systemClock);
   const heldTables = isDeepStrictEqual(old.ingest, now.ingest)
     ? undefined
     : await (await import("./dry_run.ts")).tablesToHold(old, now, log);
+  await pace.yieldIfDue();
   const settings = settingsInForce(running.inForce, loading, { ...room, heldTables });
   const next = resolve(settings, file);
+  await pace.yieldIfDue();
   const changes: PreparedReload[] = [];
   try {
     for (const prepare of parts) changes.push(await prepare(loading.configuration, next));
