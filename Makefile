@@ -136,7 +136,7 @@ BASELINE := HEAD
 transcripts:
 	SAGUIN_BASELINE=$(BASELINE) $(MAKE) --no-print-directory test TESTS=tests/interop/transcript/transcript_test.ts
 
-# The tables of bench/RESULTS.md. One of them, narrowed: make bench BENCHES=bench/tables.ts ARGS='--only plots'
+# The programs in bench/. One of them, narrowed: make bench BENCHES=bench/tables.ts ARGS='--only plots'
 bench: bin/saguin peers
 	@failed=; for bench in $(BENCHES); do \
 	  echo "$$bench $(ARGS)"; $(BENCH) $$bench $(ARGS) || failed="$$failed $$bench"; \

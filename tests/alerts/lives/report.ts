@@ -72,7 +72,7 @@ function withOneStepLess(life: Life): Life[] {
   );
 }
 
-/** Returns the figures of bench/RESULTS.md. Each verdict counts, so a lasting error does in each round. */
+/** Returns the counts of errors. Each verdict counts, so a lasting error does in each round. */
 export function counts(verdicts: readonly Verdict[]): string {
   const lines = [false, true].map((isExempt) => {
     const some = verdicts.filter(({ exempt }) => (exempt !== undefined) === isExempt);

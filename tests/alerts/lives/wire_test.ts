@@ -1,4 +1,4 @@
-/** The lives of devices, against two executables. It prints the counts of bench/RESULTS.md. */
+/** The lives of devices, against two executables. It prints the counts of errors. */
 import assert from "node:assert/strict";
 import { releasedCommand } from "../../compat/release.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
