@@ -162,7 +162,8 @@ const drains = (prefix: string, qos: number): Action => async (scene, id) => {
 const dies = (retain: boolean, options = {}): Action => async (scene, id) => {
   const watcher = await listener(scene, id);
   const device = await mqtt(scene, id, {
-    will: { topic: id, payload: LARGE, qos: 1, retain },
+    // A published Will frees its place in the session, and a waiting write must not fit there.
+    will: { topic: id, payload: retain ? LARGE : "gone", qos: 1, retain },
     ...options,
   });
   return async () => {
