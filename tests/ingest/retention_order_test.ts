@@ -47,3 +47,17 @@ Deno.test("a reload sweeps only new and changed tables, and postpones no other's
   retentionOf(100_000, 500_000, 500_000).takeOver(second);
   assert.deepEqual(await sweptWithin(1), [0, 1, 2]);
 });
+
+Deno.test("a reload that adds a value to a rollup updates it at once", async () => {
+  const time = new ManualTime();
+  const store = { trim: () => Promise.resolve(0), scan: () => [] };
+  const context = { clock: time, timers: time, log: new RecordingLog() };
+  let updates = 0;
+  const retentionOf = (...values) => {
+    const tables = [{ name: "t", retentionPeriodMs: 100_000, rollups: [{ values }] }];
+    return new IngestRetention(tables, store, context, () => Promise.resolve(++updates > 0));
+  };
+  retentionOf("a", "b").takeOver(retentionOf("a"));
+  await quiet();
+  assert.equal(updates, 1);
+});

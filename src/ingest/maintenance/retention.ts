@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Context } from "../../broker/context.ts";
 import type { IngestTableConfiguration } from "../../config/configuration.ts";
 import { datedFrom, toMilliseconds, withoutStep } from "../../platform/time/clock.ts";
@@ -37,7 +38,7 @@ export class IngestRetention {
   #stopped = false;
 
   constructor(
-    tables: readonly RetainedTable[],
+    private readonly tables: readonly RetainedTable[],
     private readonly store: IngestStore,
     private readonly context: Context,
     /** Adds a table's rows to its rollups. If it returns false, no rows are deleted this time. */
@@ -66,11 +67,11 @@ export class IngestRetention {
   /** Replaces the retention from before a reload. An unchanged table waits for its usual turn. */
   takeOver(earlier: IngestRetention): void {
     earlier.stop();
-    const done = new Map(
-      earlier.#swept.filter((each) => !earlier.#unswept.has(each))
-        .map(({ table, periodMs }) => [table, periodMs]),
+    const unswept = new Set([...earlier.#unswept].map(({ table }) => table));
+    // Any change counts, because the sweep is also what makes a rollup fill a new value at once.
+    const changed = this.#swept.filter(({ table }) =>
+      unswept.has(table) || !isDeepStrictEqual(this.tables[table], earlier.tables[table])
     );
-    const changed = this.#swept.filter(({ table, periodMs }) => done.get(table) !== periodMs);
     this.#dueAt = earlier.#dueAt;
     if (this.#swept.length > 0) void this.#begin(changed);
   }
