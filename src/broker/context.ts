@@ -17,6 +17,13 @@ export interface Context {
   readonly refusesControlCharacters?: boolean;
   /** MQTT 5 clients get no DISCONNECT at a stop, because some never reconnect after one. */
   readonly stopsSilently?: boolean;
+  /**
+   * This and the next two are the keys of `broker.session`. Each is undefined if it is off by
+   * default, and false only if the user switched it off, who then needs no hint in the log.
+   */
+  readonly replayAddedFilters?: boolean;
+  readonly skipPerFilter?: boolean;
+  readonly resumeAtFloor?: boolean;
   /** True while the broker keeps Sparkplug certificates. A reload may change it. */
   keepsCertificates?: boolean;
   /** The longest time that an acknowledgement waits before it is written to storage. */

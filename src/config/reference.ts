@@ -1,9 +1,10 @@
 /** Generates the manual's configuration page, as Markdown, from the configuration schema. */
 import { clientTlsKeys } from "./table/client_tls.ts";
-import type { Key } from "./table/key.ts";
+import { DEFAULTS_LINE, isDerived, type Key, type KeyDefault } from "./table/key.ts";
 import { SCHEMA, schemaAt } from "./table/schema.ts";
 import { treatmentOf } from "./values/kinds.ts";
 import { list } from "./values/reading.ts";
+import { quote } from "./yaml/text.ts";
 
 /** A key belongs to the first section that matches its path, and otherwise to "Process and MQTT". */
 const SECTIONS: readonly (readonly [heading: string, paths: RegExp])[] = [
@@ -27,6 +28,7 @@ saguin reads one YAML file, which needs only the keys that you want to change. T
 30 days, up to 1 GB:
 
 \`\`\`yaml
+${DEFAULTS_LINE}
 channels:
   readings:
     type: append
@@ -164,10 +166,18 @@ function cells(name: string, key: Key): string[] {
 }
 
 function defaultOf(key: Key): string {
-  if (typeof key.default === "string") return code(key.default);
-  if (key.default !== undefined) return key.default.says;
+  if (key.default2027 !== undefined) {
+    const otherwise = key.default === undefined ? "unset" : describeDefault(key.default);
+    return `${describeDefault(key.default2027)}; ${otherwise} without ${code(DEFAULTS_LINE)}`;
+  }
+  if (key.default !== undefined) return describeDefault(key.default);
   if (key.required === true) return "required";
   return key.required === undefined ? "" : `required with type ${list(key.required)}`;
+}
+
+export function describeDefault(given: KeyDefault): string {
+  if (isDerived(given)) return given.says;
+  return code(typeof given === "string" ? given : `[${given.map(quote).join(", ")}]`);
 }
 
 function table(columns: readonly string[], rows: readonly (readonly string[])[]): string {

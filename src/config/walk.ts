@@ -11,13 +11,17 @@ import { LoggedSecrets } from "./logged_secrets.ts";
 import { holdsSecret, looksLikePath, onlyHost } from "./secrets.ts";
 import { at, type Findings, type Place } from "./yaml/finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./values/kinds.ts";
-import { lookUp } from "./defaults/draft.ts";
+import { lookUp, textAt } from "./defaults/draft.ts";
 import { absolutePath, type Overrides } from "./defaults/overrides.ts";
 import { list } from "./values/reading.ts";
 import { Block, Settings } from "./settings.ts";
 import {
+  DEFAULTS_YEAR,
+  type Derived,
   ENVIRONMENT_LOGIN,
+  isDerived,
   type Key,
+  type KeyDefault,
   type Kind,
   type KindOf,
   NONE,
@@ -180,11 +184,14 @@ class Walker {
     const written = key.kind.of === "path" ? pathOf(key.kind, node) : node.text;
     this.secrets.note(key, node);
     const quoted = node.supplied ? key.kind.of === "mode" : node.quoted;
+    // An error may advise to leave the key out, and must name the default that then applies.
+    const [preferred] = this.#defaultsOf(key);
+    const advised = { ...key, default: typeof preferred === "string" ? preferred : undefined };
     // Messages print paths, so a password that is mistaken for the path of a file would be printed.
     const reading =
       key.kind.of === "path" && /(PASSWORD|SECRET|TOKEN)$/.test(node.place.variable ?? "")
         ? { fault: "is a secret, and this key takes a path; write the path of a file" }
-        : read(key, { text: written, quoted });
+        : read(advised, { text: written, quoted });
     // A variable inside a URL may hold a password whose characters hide where the password ends.
     const shown = node.template !== undefined && (node.secret || key.shown)
       ? node.template
@@ -459,8 +466,15 @@ class Walker {
       this.fill(empty, schema, []);
       return;
     }
-    if (typeof key.default === "string") this.#fillIn(block, name, key, path, key.default);
-    else if (key.default?.of !== undefined) this.#derived.push({ block, name, key, path });
+    const [preferred] = this.#defaultsOf(key);
+    if (isDerived(preferred)) this.#derived.push({ block, name, key, path });
+    else if (preferred !== undefined) this.#fillIn(block, name, key, path, preferred);
+  }
+
+  /** The first of these that gives a value applies. */
+  #defaultsOf(key: Key): KeyDefault[] {
+    const hasYear = textAt(this.document, "defaults") === DEFAULTS_YEAR;
+    return [hasYear ? key.default2027 : undefined, key.default].filter((it) => it !== undefined);
   }
 
   /**
@@ -468,19 +482,30 @@ class Walker {
    */
   finish(): void {
     for (const { block, name, key, path } of this.#derived) {
-      if (typeof key.default !== "object") continue;
-      const text = key.default.of?.(
-        (near) => block.value(near),
-        (full) => this.root.at(full)?.value,
-        block.name,
-        (full) => this.root.at(full)?.written ? this.root.at(full)!.text : undefined,
-        (near) => block.settings.get(near)?.written === true,
-      );
+      const derive = ({ of }: Derived) =>
+        of?.(
+          (near) => block.value(near),
+          (full) => this.root.at(full)?.value,
+          block.name,
+          (full) => this.root.at(full)?.written ? this.root.at(full)!.text : undefined,
+          (near) => block.settings.get(near)?.written === true,
+        );
+      const text = this.#defaultsOf(key).map((it) => isDerived(it) ? derive(it) : it)
+        .find((it) => it !== undefined);
       if (text !== undefined) this.#fillIn(block, name, key, path, text);
     }
   }
 
-  #fillIn(block: Block, name: string, key: Key, path: string, text: string): void {
+  #fillIn(
+    block: Block,
+    name: string,
+    key: Key,
+    path: string,
+    text: string | readonly string[],
+  ): void {
+    if (typeof text !== "string") {
+      return this.#set(block, name, key, path, block.place, text.join(", "), text, false);
+    }
     const reading = read(key, { text, quoted: key.kind.of === "mode" });
     if ("fault" in reading) throw new TypeError(`the default of ${key.path} ${reading.fault}`);
     this.#set(block, name, key, path, block.place, text, reading.value, false);

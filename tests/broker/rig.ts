@@ -192,8 +192,10 @@ export class CoreRig {
   readonly provider: MemoryProvider;
   #ids = 0;
 
-  constructor() {
-    this.context = coreContext(CONFIGURATION, {
+  /** @param keys values of `broker.session`, such as `{ resumeAtFloor: true }` */
+  constructor(keys: Partial<typeof CONFIGURATION.session> = {}) {
+    const session = { ...CONFIGURATION.session, ...keys };
+    this.context = coreContext({ ...CONFIGURATION, session }, {
       clock: this.time,
       timers: this.time,
       log: this.log,

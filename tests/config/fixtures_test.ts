@@ -106,8 +106,7 @@ Deno.test("the annotated file names every key of the table", () => {
 
 Deno.test("the annotated file writes the default of every key that has one", () => {
   for (const { key, path, text } of annotated()) {
-    if (typeof key.default === "string" && isScalarKind(key.kind)) {
-      assert.equal(text, key.default, path);
-    }
+    const fixed = key.default2027 ?? key.default;
+    if (typeof fixed === "string" && isScalarKind(key.kind)) assert.equal(text, fixed, path);
   }
 });

@@ -1,9 +1,9 @@
 /** Finds the `SAGUIN_` variables that have no effect, but look as if they were meant to. */
 import type { Variables } from "./overrides.ts";
 import { SHORT_NAMES } from "./prepare.ts";
-import { SCHEMA, SCHEMA_ROOT, schemaAt } from "../table/schema.ts";
+import { SCHEMA, SCHEMA_ROOT, schemaAt, type SchemaNode } from "../table/schema.ts";
 import { distance, nearestName } from "../unknown.ts";
-import { namesKey, namesSection } from "./variables.ts";
+import { DEFAULTS_VARIABLE, namesKey, namesSection } from "./variables.ts";
 
 const PREFIX = "SAGUIN_";
 const OWN_NAMES = [...SHORT_NAMES, "SAGUIN_CONFIG"];
@@ -29,7 +29,8 @@ export function ignoredVariableWarnings(
     const words = name.slice(PREFIX.length).toLowerCase().split("_").filter((word) => word !== "");
     const meant = OWN_NAMES.find((own) => lettersOf(own) === lettersOf(name)) ??
       similarKey(lettersOf(name), 0) ?? similarShortName(words) ??
-      similarKey(lettersOf(name), 2);
+      similarKey(lettersOf(name), 2) ??
+      (distance(name, DEFAULTS_VARIABLE) <= 1 ? DEFAULTS_VARIABLE : undefined);
     if (meant !== undefined) return `${ignored}; did you mean ${meant}?`;
     return beginsWithSection(words)
       ? `${ignored}; write a key's whole path, with __ between its parts`
@@ -43,9 +44,10 @@ function lettersOf(name: string): string {
 
 /** Names that a user chooses hide the key, but the section before them still shows what is meant. */
 function beginsWithSection([first = ""]: readonly string[]): boolean {
-  const sections = [...schemaAt("broker").children].filter(([, { children }]) => children.size > 0);
-  return sections.some(([name]) => name === first) ||
-    nearestName(first, [...SCHEMA_ROOT.children.keys()]) !== undefined;
+  const sectionsOf = (node: SchemaNode) =>
+    [...node.children].filter(([, { children }]) => children.size > 0).map(([name]) => name);
+  return sectionsOf(schemaAt("broker")).includes(first) ||
+    nearestName(first, sectionsOf(SCHEMA_ROOT)) !== undefined;
 }
 
 /** Finds the short name that `words` misspell, shorten or extend, as `USERNAME` does `USER`. */

@@ -17,6 +17,9 @@ import { isScalarKind } from "../values/kinds.ts";
 import type { Variables } from "./overrides.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../table/schema.ts";
 
+/** It names the only key of the top level that is no section. */
+export const DEFAULTS_VARIABLE = "SAGUIN_DEFAULTS";
+
 const PRESENCE_VARIABLE = "SAGUIN_BROKER__PRESENCE";
 
 const REFERENCE = /\$\{env:(\w+)(?::-([^}]*))?\}/g;
@@ -118,7 +121,7 @@ function wordsOf(name: string): string[] {
 /** Returns undefined if the name matches no configuration key. */
 function stepsOf(name: string): NameStep[] | undefined {
   const words = wordsOf(name);
-  if (words.length < 2 || words.includes("")) return undefined;
+  if ((words.length < 2 && name !== DEFAULTS_VARIABLE) || words.includes("")) return undefined;
   const steps: NameStep[] = [];
   let schema = SCHEMA_ROOT;
   for (const [i, word] of words.entries()) {

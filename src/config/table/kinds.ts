@@ -86,3 +86,9 @@ function bytes(text: string): number {
   if ("fault" in reading) throw new TypeError(`${text} is not a size`);
   return reading.bytes;
 }
+
+/**
+ * The default of a flag that is off. The flag's field is then undefined, so the broker can advise
+ * the key to all but those who wrote `false`.
+ */
+export const OFF_BY_DEFAULT = { says: "`false`" } as const;
