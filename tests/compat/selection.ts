@@ -10,6 +10,7 @@ import { RELEASE_391B364C } from "./release_391b364c.ts";
 import { RELEASE_3D60CF96 } from "./release_3d60cf96.ts";
 import { RELEASE_6D4F713 } from "./release_6d4f713.ts";
 import { RELEASE_9B16071 } from "./release_9b16071.ts";
+import { RELEASE_B0ECD1D1 } from "./release_b0ecd1d1.ts";
 import { RELEASE_F744DC1F } from "./release_f744dc1f.ts";
 import { ReleasedTests } from "./repeated.ts";
 
@@ -25,6 +26,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_0AE012C6,
   RELEASE_391B364C,
   RELEASE_1C7A1F63,
+  RELEASE_B0ECD1D1,
 ];
 
 interface Unpacked {
