@@ -15,6 +15,19 @@ function at(reader: string, offset: number, expiry = 60, lastSeen = 1_000_000_00
   return { reader, offset, expiry, lastSeen };
 }
 
+/** It has every field, and fits a log of ten records. */
+export const PROGRESS = {
+  beginnings: [{ offset: 1, endsAt: 1_800_000_000_000 }, { offset: 9 }],
+  starts: [["a/+/é", 11]],
+  passed: [
+    { filter: "", ranges: [[2, 4]] },
+    { filter: "b/#", partitions: { count: 4, indices: [0, 3] }, ranges: [[3, 5], [8, 11]] },
+  ],
+  unacknowledged: [2, 10],
+  acknowledged: [5, 9],
+  reached: 11,
+} as const;
+
 export function positionsScript(subject: Subject): void {
   const { name } = subject;
 
@@ -32,6 +45,25 @@ export function positionsScript(subject: Subject): void {
     assert.equal(await store.position("group:$start"), undefined);
     assert.equal(await store.dropPosition("group:$start", "connected"), false);
     assert.equal(store.groupStart(), 2);
+  });
+
+  Deno.test(`${name}: the progress of filters is stored and replaced with its position`, async () => {
+    await using opened = await subject.open();
+    await fill(opened.provider);
+    const store = () => opened.provider.append("events");
+    const plain = at("mqtt:a", 2);
+    for (
+      const position of [
+        plain,
+        { ...plain, acknowledgedRanges: [1, 2], filterProgress: PROGRESS },
+        { ...plain, filterProgress: {} },
+        plain,
+        { ...at("mqtt:new", 3), filterProgress: PROGRESS },
+      ]
+    ) {
+      await store().savePosition(position, "connected");
+      assert.deepEqual(await store().position(position.reader), position);
+    }
   });
 
   Deno.test(`${name}: D9.21 what is acknowledged beyond a position is stored and replaced with it`, async () => {

@@ -4,7 +4,7 @@
  */
 import type { DatabaseSync } from "node:sqlite";
 import { ERASED_TOPIC } from "../../logs/erased.ts";
-import { rewriteTables } from "../tables/appended_columns.ts";
+import { rewriteTables, withLastColumns } from "../tables/appended_columns.ts";
 
 const COLUMNS = {
   records: ["checksum"],
@@ -34,8 +34,6 @@ export function bodyChecksumOf(id: string): string {
   return `(SELECT body_checksum FROM amqp_msg WHERE body_id = ${id} LIMIT 1)`;
 }
 
-const TABLE_KEY = /,\s*PRIMARY KEY \(/;
-
 export function hasChecksums(database: DatabaseSync, table: string): boolean {
   const select = "SELECT 1 FROM pragma_table_info(?) WHERE name = 'checksum'";
   return Object.hasOwn(COLUMNS, table) && database.prepare(select).get(table) !== undefined;
@@ -54,8 +52,8 @@ export function addChecksumColumns(
   );
   const statements = tables.filter((table) => !hasChecksums(database, table)).flatMap((table) => {
     const sql = select.get(table)?.sql as string | undefined;
-    const added = COLUMNS[table].map((column) => `, ${column} INTEGER`).join("");
-    return sql === undefined ? [] : { table, sql: sql.replace(TABLE_KEY, `${added}$&`) };
+    const added = COLUMNS[table].map((column) => `${column} INTEGER`);
+    return sql === undefined ? [] : { table, sql: withLastColumns(sql, added) };
   });
   rewriteTables(database, statements);
 }

@@ -38,6 +38,11 @@ export function appendColumns(database: DatabaseSync, additions: readonly NewCol
   );
 }
 
+/** Adds columns to a CREATE statement that ends with the table's primary key. */
+export function withLastColumns(sql: string, definitions: readonly string[]): string {
+  return sql.replace(/,\s*PRIMARY KEY \(/, `, ${definitions.join(", ")}$&`);
+}
+
 /**
  * Overwrites the CREATE TABLE statements in `sqlite_schema`. A new statement may differ from the
  * old one only in its virtual columns, or in added last columns, which old rows read as their default.

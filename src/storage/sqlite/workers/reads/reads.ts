@@ -54,6 +54,7 @@ import {
 import { readDeletedTimes } from "../bookkeeping/deleted_times.ts";
 import { COMMON_FIELDS, RECORD_FIELDS } from "../../../database/columns/message_fields.ts";
 import { messageColumns } from "../../../database/columns/message_sql.ts";
+import { WHOLE_POSITIONS, wholePositionOf } from "../../../database/columns/progress_column.ts";
 
 /**
  * The maximum number of topics that one read of latest values examines, including topics that its
@@ -106,7 +107,7 @@ const MESSAGES_SQL = {
 const TIMES_SQL = {
   oldest: "SELECT timestamp FROM records WHERE channel = ?1 AND " +
     "offset >= (SELECT floor FROM channels WHERE name = ?1) ORDER BY offset LIMIT 1",
-  position: `${POSITIONS} WHERE channel = ? AND reader = ?`,
+  position: `${WHOLE_POSITIONS} WHERE channel = ? AND reader = ?`,
   lowestPositions: `${POSITIONS} WHERE channel = ? ORDER BY offset, reader LIMIT ?`,
   sessionPositions: `${POSITIONS} WHERE (channel, reader) > (?, ?) AND reader LIKE 'mqtt:%' ` +
     `ORDER BY channel, reader LIMIT ${ROWS_PER_PAGE}`,
@@ -192,7 +193,7 @@ export class SqliteReads {
         );
       case "position":
         return rowsOf(this.#sql.position, this.channels[read.store], read.reader).map(
-          positionOf,
+          wholePositionOf,
         )[0];
       case "lowestPositions":
         return rowsOf(this.#sql.lowestPositions, this.channels[read.store], read.max).map(
