@@ -38,6 +38,12 @@ export function acceptance(
   };
 }
 
+/** Names each channel in which the session has missed records. */
+export function withGaps(connack: ConnackPacket, channels: readonly string[]): ConnackPacket {
+  if (channels.length === 0) return connack;
+  return { ...connack, labels: channels.map((name) => ["saguin-position-lost", name]) };
+}
+
 /**
  * Omits Retain Available and Topic Alias Maximum for a client with a low Maximum Packet Size,
  * because the client works correctly without them.

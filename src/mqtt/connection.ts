@@ -6,7 +6,7 @@ import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { errorText } from "../platform/log/log.ts";
 import { OrderedAnswers } from "./answers.ts";
-import { acceptance, shortened } from "./connack.ts";
+import { acceptance, shortened, withGaps } from "./connack.ts";
 import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
 import {
@@ -247,11 +247,12 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     const { request, login, claim } = decided;
     if ("passedOver" in claim) {
       // A newer CONNECT with the same client id already owns the session.
-      if (!this.#accept(packet, decided)) return this.#abort();
+      if (this.#accept(packet, decided) === undefined) return this.#abort();
       return this.end(TAKEN_OVER);
     }
     if (!this.reading) return claim.abandon();
-    if (!this.#accept(packet, decided)) {
+    const told = this.#accept(packet, decided);
+    if (told === undefined) {
       claim.abandon();
       return await this.#refuse({ ...request, refusal: NO_CONNACK_FITS });
     }
@@ -279,7 +280,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       expiry: claim.expiry,
     });
     if (claim.sessionPresent) this.#separateBacklog();
-    claim.complete(this);
+    claim.complete(this, told);
     if (this.open) this.dialect.connected?.(claim.session, this);
     this.#broker.presence?.mqttConnected(claim.session, this);
     this.#broker.clients.connected(claim.session);
@@ -302,12 +303,12 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
 
   /**
    * Optional properties are left out if the CONNACK exceeds the client's Maximum Packet Size.
-   * Returns false if it is still too large.
+   * Returns the channels whose gaps it names, or undefined if it is still too large.
    */
   #accept(
     packet: ConnectPacket,
     { claim, assignedClientId, request }: Welcome,
-  ): boolean {
+  ): readonly string[] | undefined {
     const rules = request.access?.rules;
     const { context: { limits }, exactlyOnce: { receiveMaximum } } = this.#broker;
     const { greeting } = this.dialect = this.context.dialectOf(
@@ -320,7 +321,14 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       ...greeting && { userProperties: greeting },
     };
     const { packets } = this.output;
-    return packets.connack(connack) || packets.connack(shortened(connack));
+    // Another saguin does not read the names, and they must not take the room of its greeting.
+    const gaps = this.level === 5 && !greeting && "session" in claim ? claim.gaps?.() ?? [] : [];
+    for (let count = gaps.length; count >= 0; count--) {
+      const told = gaps.slice(0, count);
+      const whole = withGaps(connack, told);
+      if (packets.connack(whole) || packets.connack(shortened(whole))) return told;
+    }
+    return undefined;
   }
 
   async #refuse({ clientId, user: sent, refusal }: Rejection): Promise<void> {

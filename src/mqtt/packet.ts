@@ -160,6 +160,8 @@ export interface ConnackPacket {
   readonly topicAliasMaximum?: number;
   readonly reasonString?: string;
   readonly userProperties?: Headers;
+  /** User Properties that neither Request Problem Information nor a lack of room leaves out. */
+  readonly labels?: Headers;
   readonly sharedSubscriptionAvailable?: 0 | 1;
   readonly serverKeepAlive?: number;
 }

@@ -44,8 +44,13 @@ export interface SessionClaim {
   readonly expiry: number;
   /** The flush that the CONNACK must follow, if any. `Sessions.claim` waits for it. */
   readonly flushed?: Promise<unknown> | undefined;
-  /** Call it after the CONNACK is written. */
-  complete(link: ClientLink): void;
+  /** Returns the channels in which retention has deleted records that the resumed session was owed. */
+  gaps?(): readonly string[];
+  /**
+   * Call it after the CONNACK is written.
+   * @param told the channels of `gaps` that the CONNACK has named
+   */
+  complete(link: ClientLink, told?: readonly string[]): void;
   /** Undoes the effects of the accepted CONNECT and restores the previous session state. */
   abandon(): void;
 }

@@ -89,8 +89,8 @@ export async function connectWithAnswers(
   }
   return {
     ...claim,
-    complete(link) {
-      claim.complete(link);
+    complete(link, told) {
+      claim.complete(link, told);
       release();
     },
     abandon() {

@@ -24,6 +24,7 @@ import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { restoredEntry, type WindowEntry, type WindowSource } from "../session/window.ts";
+import { deletedDeliveries } from "./gaps.ts";
 
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
@@ -161,11 +162,18 @@ class ChannelRestoration {
     const consumer = channel.restore(session, position ?? { offset: 0 });
     const floor = channel.store.floor();
     const open = new Set(rows.filter(({ offset }) => consumer.isOpen(offset)));
-    // If retention deleted an unacknowledged record, the position stays below the floor, and the
-    // client gets Session Present 0.
-    const overtaken = [...open].some(({ state, offset }) => state === "sent" && offset < floor);
+    // If retention deleted an unacknowledged record, the position stays below the floor until the
+    // client returns. A session that will then be replaced needs none of its deliveries.
+    const isDeleted = ({ state, offset }: SessionRow) => state === "sent" && offset < floor;
+    const overtaken = !this.context.resumeAtFloor && [...open].some(isDeleted);
     for (const row of rows) {
       const counts = open.has(row) && !overtaken;
+      if (counts && isDeleted(row)) {
+        const entry = released(row, consumer);
+        deletedDeliveries.add(entry);
+        consumer.restoreOpen(entry);
+        continue;
+      }
       if (counts && row.offset >= floor && !this.#isGone(row)) {
         consumer.restoreOpen(this.#entry(row, consumer));
         continue;

@@ -6,10 +6,13 @@ import { inBatches } from "../channels/append/retention.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
+import { closeGap, gapStart } from "./gaps.ts";
 import type { SessionRegistry } from "./registry.ts";
 
 /** Loads the positions of stored sessions in `append` channels, and finds those that retention has passed. */
 export class SessionPositions {
+  #keySuggested = false;
+
   constructor(
     private readonly context: Context,
     private readonly registry: SessionRegistry,
@@ -63,6 +66,40 @@ export class SessionPositions {
     return passed;
   }
 
+  /** Returns the names of the channels in which a session that is resumed will miss records. */
+  gaps(session: Session): string[] {
+    if (!this.context.resumeAtFloor) return [];
+    return [...this.passed(session)]
+      .filter((channel) => gapStart(channel.consumer(session)!) !== undefined)
+      .map(({ name }) => name);
+  }
+
+  /**
+   * Reports the gaps of a resumed session, and moves it past them. Call it only after the CONNACK, so
+   * that a CONNECT that fails leaves them to the next one.
+   * @param told the channels that the CONNACK has named
+   */
+  resumeAtFloor(session: Session, told: readonly string[]): void {
+    if (!this.context.resumeAtFloor) return;
+    for (const channel of this.passed(session)) {
+      const consumer = channel.consumer(session)!;
+      const position = gapStart(consumer);
+      closeGap(consumer);
+      if (position === undefined) continue;
+      const floor = channel.store.floor();
+      channel.passed(session, "session", position, floor, "retention", told.includes(channel.name));
+      this.context.log.warn(
+        "retention passed a stored position; the session resumes at the floor",
+        {
+          client: session.clientId,
+          channel: channel.name,
+          position,
+          floor,
+        },
+      );
+    }
+  }
+
   logPassed(session: Session, passed: ReadonlySet<AppendChannel>): void {
     for (const channel of passed) {
       this.context.log.warn("retention passed a stored position; the session starts anew", {
@@ -72,6 +109,12 @@ export class SessionPositions {
         floor: channel.store.floor(),
       });
     }
+    if (this.#keySuggested || this.context.resumeAtFloor !== undefined) return;
+    this.#keySuggested = true;
+    this.context.log.warn("a reader may have missed records because retention ended its session", {
+      client: session.clientId,
+      remedy: "broker.session.resume_at_floor: true",
+    });
   }
 
   kept(

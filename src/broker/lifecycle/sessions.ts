@@ -48,7 +48,7 @@ import { resume } from "../session/sending.ts";
  * An existing session is resumed. It is replaced by a new session instead if:
  * - the CONNECT asks for a clean start,
  * - the session has expired, or
- * - retention has deleted messages that the session had not read.
+ * - retention has deleted messages that the session had not read, and `resume_at_floor` is off.
  *
  * A session belongs to the user who authenticated for it. Other users are refused with 0x85 (Client
  * Identifier not valid). The exception is an ACL file that lets users share the client id, or no
@@ -266,7 +266,8 @@ export class Sessions {
       await this.positions.loadAll(held);
       const passed = this.positions.passed(held);
       // A bridge carries many channels and topics. A loss in one must not cost it all the others.
-      if (passed.size === 0 || request.bridge) return this.#resume(held, request, expiry, settle);
+      const stays = passed.size === 0 || request.bridge || this.context.resumeAtFloor;
+      if (stays) return this.#resume(held, request, expiry, settle);
       this.positions.logPassed(held, passed);
       return this.#begin(request, expiry, held, passed, settle);
     }
@@ -336,7 +337,8 @@ export class Sessions {
       sessionPresent: true,
       expiry,
       flushed,
-      complete: (link) => {
+      gaps: () => this.positions.gaps(session),
+      complete: (link, told = []) => {
         shares.founded(found);
         unlock();
         const takenOver = session.link !== undefined;
@@ -357,6 +359,7 @@ export class Sessions {
         openLiveQueue(session, this.context);
         session.lifetime.lackedRoom ||= foundNoRoom;
         if (session.lifetime.lackedRoom) fallBackOnMemory(session);
+        this.positions.resumeAtFloor(session, told);
         this.#rejoin(session);
         resume(session, link, this.context);
         this.deps.wills.replaced.add(session);

@@ -434,10 +434,12 @@ function connackPropertiesSize(packet: ConnackPacket): number {
   if (packet.topicAliasMaximum !== undefined) size += 3;
   if (packet.sharedSubscriptionAvailable !== undefined) size += 2;
   if (packet.serverKeepAlive !== undefined) size += 3;
+  if (packet.labels !== undefined) size += headersSize(packet.labels);
   return size;
 }
 
 function writeConnackProperties(out: OutputBuffer, packet: ConnackPacket): void {
+  if (packet.labels !== undefined) writeHeaders(out, packet.labels);
   if (packet.sessionExpiry !== undefined) {
     out.uint8(PropertyId.SessionExpiry);
     out.uint32(packet.sessionExpiry);

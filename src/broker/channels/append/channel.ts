@@ -170,7 +170,9 @@ export class AppendChannel {
     const floor = this.store.floor();
     for (const consumer of this.#consumers.values()) {
       consumer.skipDeletedImports();
-      if (consumer.position >= floor && consumer.restartsAt < below) readers.push(consumer);
+      if (consumer.restartsAt >= below) continue;
+      // A reader has lost nothing if all its records below the floor are in flight.
+      if (consumer.position >= floor || consumer.backlog.from >= floor) readers.push(consumer);
     }
     return inBatches(readers, (reader) => reader.skipOthers(below));
   }
@@ -214,6 +216,7 @@ export class AppendChannel {
    * Records, for the statistics, that records were gone before a subscriber had read them.
    * @param reader the session, or the name of the consumer group or bridge rule
    * @param position the first lost offset
+   * @param reported true if the reader was notified, as only a reconnecting client can be
    */
   passed(
     reader: Session | string,
@@ -221,6 +224,7 @@ export class AppendChannel {
     position: Offset,
     floor: Offset,
     cause: Passing["cause"] = "retention",
+    reported = kind === "session",
   ): void {
     const { counters, clock, limits } = this.context;
     this.positionsLost++;
@@ -229,9 +233,7 @@ export class AppendChannel {
       channel: this.name,
       kind,
       cause,
-      // A reconnecting client learns of the loss from Session Present 0. A connected one cannot be
-      // notified.
-      reported: kind === "session",
+      reported,
       position,
       floor,
       at: clock.wall(),
