@@ -14,6 +14,8 @@ interface AnyDestination {
 interface AppendDestination extends AnyDestination {
   readonly kind: "append";
   readonly store: AppendStore;
+  /** Called when a publish with the retain flag has been stored as a record. */
+  storedRetained(topic: string): void;
   /**
    * Sends a QoS 0 message to the connected subscribers although it could not be stored because the
    * disk is full. The message has no offset.

@@ -381,6 +381,7 @@ export class Publisher implements Pipeline {
   ): void {
     if (channel === undefined) this.context.counters.broadcastPublished++;
     else channel.published++;
+    if (message.retain && channel?.kind === "append") channel.storedRetained(message.topic);
     if (setsValue(channel, message.retain) && !callback.retrying) this.valueStored?.(message.topic);
     this.#observer?.published(message, clientId);
     callback.answered(token, undefined);

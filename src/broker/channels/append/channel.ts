@@ -66,6 +66,7 @@ export class AppendChannel {
   #floor: Offset = 0;
   #end: Offset;
   #upgradeSuggested = false;
+  #latestSuggested = false;
   /**
    * The offset of the newest record that some subscriber or other reader wanted when it was
    * published.
@@ -209,6 +210,17 @@ export class AppendChannel {
       channel: this.name,
       reader,
       remedy: `channels.${this.name}.upgrade_qos: true`,
+    });
+  }
+
+  storedRetained(topic: string): void {
+    if (this.#latestSuggested || this.policy.start !== "tail") return;
+    this.#latestSuggested = true;
+    const { log } = this.context;
+    log.warn("no later subscriber gets a retained message in a channel with start: tail", {
+      channel: this.name,
+      topic,
+      remedy: "put the topic into a latest channel",
     });
   }
 
