@@ -161,7 +161,9 @@ class ChannelRestoration {
     const position = await channel.store.position(sessionReader(session.clientId));
     const consumer = channel.restore(session, position ?? { offset: 0 });
     const floor = channel.store.floor();
-    const open = new Set(rows.filter(({ offset }) => consumer.isOpen(offset)));
+    const open = new Set(
+      rows.filter(({ offset }) => consumer.isOpen(offset, this.messages.get(offset)?.topic)),
+    );
     // If retention deleted an unacknowledged record, the position stays below the floor until the
     // client returns. A session that will then be replaced needs none of its deliveries.
     const isDeleted = ({ state, offset }: SessionRow) => state === "sent" && offset < floor;
@@ -171,14 +173,14 @@ class ChannelRestoration {
       if (counts && isDeleted(row)) {
         const entry = released(row, consumer);
         deletedDeliveries.add(entry);
-        consumer.restoreOpen(entry);
+        consumer.cursor.restoreOpen(entry);
         continue;
       }
       if (counts && row.offset >= floor && !this.#isGone(row)) {
-        consumer.restoreOpen(this.#entry(row, consumer));
+        consumer.cursor.restoreOpen(this.#entry(row, consumer));
         continue;
       }
-      if (counts) consumer.restoreDone(row.offset);
+      if (counts) consumer.cursor.restoreDone(row.offset);
       if (counts && this.#isLost(row.offset)) {
         channel.passedGap(sessionReader(session.clientId), "consumer", row.offset, row.offset + 1);
       }

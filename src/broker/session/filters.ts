@@ -150,9 +150,9 @@ export class SessionFilters {
 
   #computeGrants(topic: string): TopicGrants {
     const matching = this.#narrowedAway(topic) ? [] : this.matching(topic);
-    const others = this.#combine(matching, false);
+    const others = this.combine(matching, false);
     const alike = matching.every(({ noLocal }) => !noLocal);
-    return { others, own: alike ? others : this.#combine(matching, true) };
+    return { others, own: alike ? others : this.combine(matching, true) };
   }
 
   /** The ACL may allow a broad filter, such as `#`, but grant access to only some of its topics. */
@@ -178,7 +178,7 @@ export class SessionFilters {
     return matching;
   }
 
-  #combine(matching: readonly StoredSubscription[], own: boolean): SubscriptionGrant | undefined {
+  combine(matching: readonly StoredSubscription[], own: boolean): SubscriptionGrant | undefined {
     let qos: QoS | undefined;
     let retainAsPublished = false;
     let several = false;

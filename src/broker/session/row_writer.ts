@@ -97,8 +97,13 @@ export class RowWriter implements Flushable {
     this.changes.put.delete(packetId);
     this.written.delete(packetId);
     this.changes.drop.push({ packetId, offset });
-    if (origin !== undefined) (this.changes.origins ??= new Set()).add(origin);
+    if (origin !== undefined) this.storeFirst(origin);
     this.touch();
+  }
+
+  /** Makes the next write wait until the position of this reader is stored. */
+  storeFirst(origin: RowOrigin): void {
+    (this.changes.origins ??= new Set()).add(origin);
   }
 
   /** Stores a PUBREC at once, and then calls `proceed`. A failure closes the connection. */

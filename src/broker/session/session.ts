@@ -124,9 +124,21 @@ export class Session {
 
   /** Returns undefined if no subscription matches. */
   grant(message: BorrowedMessage): SubscriptionGrant | undefined {
-    const own = message.clientId === this.clientId && this.clientId !== "";
     const grants = this.grants(message.topic);
-    return own ? grants.own : grants.others;
+    return this.#published(message) ? grants.own : grants.others;
+  }
+
+  /** For a message that has a `grant`, returns that of only some of its subscriptions. */
+  grantAmong(
+    message: BorrowedMessage,
+    counts: (filter: string) => boolean,
+  ): SubscriptionGrant | undefined {
+    const some = this.subscriptionsFor(message.topic).filter(({ filter }) => counts(filter));
+    return this.#filters.combine(some, this.#published(message));
+  }
+
+  #published(message: BorrowedMessage): boolean {
+    return message.clientId === this.clientId && this.clientId !== "";
   }
 
   grants(topic: string): TopicGrants {

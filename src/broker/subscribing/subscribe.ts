@@ -104,7 +104,7 @@ export class Subscriptions {
     store: SessionStore,
     private readonly synced: boolean,
   ) {
-    this.#writes = new SubscriptionWrites(context, routes, shares, groups, store);
+    this.#writes = new SubscriptionWrites(context, routes, shares, groups, store, joins.appends);
     this.#admission = new FilterAdmission(routes, context.limits, joins.system);
     this.#tooMany = {
       code: Reason.QuotaExceeded,
@@ -161,6 +161,7 @@ export class Subscriptions {
     if (firsts.size === 0) return undefined;
     const granted = [...firsts.values()];
     const starts = await this.#writes.starts(session, granted);
+    this.joins.appends.expect(session, granted, starts);
     const write = await this.#writes.flushSubscriptions(session, granted, starts);
     const batch = new FlushedBatch(granted, starts, write);
     if (write.refusal === undefined) return batch;
@@ -174,6 +175,7 @@ export class Subscriptions {
     try {
       if (unused.length > 0) await this.#writes.undo(session, unused, write);
     } finally {
+      this.joins.appends.settle(session, granted);
       this.groups.opened(filtersOf(granted).filter(isShared));
       unlock();
     }
@@ -194,6 +196,7 @@ export class Subscriptions {
     let granted = outcomes.filter(isGranted);
     const flushed = batch?.covers(granted) ? batch : undefined;
     const starts = flushed?.starts ?? await this.#writes.starts(session, granted);
+    this.joins.appends.expect(session, granted, starts);
     const names = filtersOf(granted).filter(isShared);
     const stores = granted.length > 0 && (session.lifetime.stored || names.length > 0);
     let first: FirstWrite = {};
@@ -226,6 +229,7 @@ export class Subscriptions {
         this.joins.begin(session, request.userProperties, granted, starts);
       }
     } finally {
+      if (refused !== undefined) this.joins.appends.settle(session, granted);
       this.groups.opened(names);
       unlock?.();
     }
@@ -364,7 +368,11 @@ export class Subscriptions {
   // ---------------------------------------------------------------------------------- unsubscribe
 
   /** If the removal cannot be stored, the client stays subscribed. */
-  async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
+  unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
+    return this.joins.appends.removing(session, filters, () => this.#unsubscribe(session, filters));
+  }
+
+  async #unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
     const shared = session.lifetime.stored ? held.filter(isShared) : [];
     const first = await this.#writes.flushRemoval(session, held);

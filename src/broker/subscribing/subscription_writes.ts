@@ -20,6 +20,7 @@ import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { Shares } from "../share/shares.ts";
 import { isPlain, isShared } from "./filter_admission.ts";
+import type { AppendJoins } from "./append_joins.ts";
 import type { Grantable } from "./joins.ts";
 
 /** Where a session begins in each channel. A position is undefined if none was saved. */
@@ -50,6 +51,7 @@ export class SubscriptionWrites {
     private readonly shares: Shares,
     private readonly groups: ConsumerGroups,
     private readonly store: SessionStore,
+    private readonly appends: AppendJoins,
   ) {}
 
   async starts(session: Session, granted: readonly Grantable[]): Promise<Starts> {
@@ -85,8 +87,9 @@ export class SubscriptionWrites {
     const names = filtersOf(granted).filter(isShared);
     try {
       const unlock = await this.shares.lock(names);
+      let channels;
       try {
-        await this.#storeStarts(session, granted, starts);
+        channels = await this.#storeStarts(session, granted, starts);
         const change = changeOf(session, granted, stored ? this.shares.missing(names) : []);
         if (!isRepeat(session, change)) deletions = await this.#writeAhead(session, change);
       } finally {
@@ -94,7 +97,7 @@ export class SubscriptionWrites {
       }
       await allFlushed([
         stored ? this.store.flushes?.of(session) : undefined,
-        ...stored ? starts.keys().map(({ provider }) => provider.flushes?.all()) : [],
+        ...stored ? channels.map(({ provider }) => provider.flushes?.all()) : [],
         ...names.map((name) => this.groups.flushed(name)),
       ]);
       return { deletions };
@@ -128,10 +131,15 @@ export class SubscriptionWrites {
   /**
    * Saves the offset at which a persistent session or a consumer group starts to read each newly
    * subscribed append channel. This happens before the SUBACK. Otherwise a restart could choose a
-   * later start and skip messages.
+   * later start and skip messages. Returns the channels in which the session's position matters.
    */
   async #storeStarts(session: Session, granted: readonly Grantable[], starts: Starts) {
-    const unsaved = session.lifetime.stored ? [...starts].filter(([, start]) => !start) : [];
+    const { stored } = session.lifetime;
+    const expecting = stored ? this.appends.expecting(session, granted) : [];
+    const unsaved = [...starts].filter(([channel, start]) =>
+      stored && !start && !channel.consumer(session)
+    );
+    await Promise.all(expecting.map((consumer) => consumer.storeExpected()));
     await Promise.all(unsaved.map(([channel]) => {
       const start = channel.positionAt(channel.start);
       starts.set(channel, start);
@@ -145,6 +153,7 @@ export class SubscriptionWrites {
     for (const { request: { filter, retainHandling } } of granted) {
       if (isShared(filter)) await this.groups.open(filter, retainHandling === 2);
     }
+    return [...starts.keys(), ...expecting.map(({ channel }) => channel)];
   }
 
   /** Puts a removal on the disk if the provider is `synced`. */

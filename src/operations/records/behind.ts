@@ -82,7 +82,7 @@ export class Behind {
     const page = await pagesOf(store, search.to, this.#end, filters).next();
     if (page.done) return;
     for (const { offset, message } of page.value.records) {
-      if (inRanges(done, offset) || !gets(message)) continue;
+      if (inRanges(done, offset) || !gets(message, offset)) continue;
       search.first = Math.min(search.first, offset);
       search.found++;
     }
@@ -105,7 +105,15 @@ export class RecordsBehind {
     const unread = channel.consumer(session)?.backlog ??
       { open: 0, from: position, done: undefined };
     const search = this.#search(channel, session, unread, session.filterVersion);
-    const topics = () => topicsOfSession(this.broker, channel, session);
+    const topics = (): ReaderTopics => {
+      const all = topicsOfSession(this.broker, channel, session);
+      const consumer = channel.consumer(session);
+      if (!consumer?.cursor.added?.passesOverAny || consumer.paused) return all;
+      return {
+        ...all,
+        gets: (message, offset) => consumer.cursor.grant({ offset, message }) !== undefined,
+      };
+    };
     return new Behind(channel, unread.open, search, topics, sessionReader(session.clientId));
   }
 

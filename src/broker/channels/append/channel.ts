@@ -9,6 +9,7 @@ import {
 import { groupOfReader, isBridgeReader } from "../../../storage/sessions/readers.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
+import { intersects } from "../../../topics/filter.ts";
 import { SubscriptionTree } from "../../../topics/tree.ts";
 import { AppendConsumer } from "./consumer.ts";
 import { Tail, TAIL_RECORDS } from "../../tail.ts";
@@ -32,6 +33,7 @@ const BACKLOG_RECORDS = 100;
 const BACKLOG_AGE = fromMilliseconds(1_000);
 
 interface AppendPolicy {
+  readonly filters: readonly string[];
   readonly start: "floor" | "tail";
   readonly upgradeQos?: boolean;
   readonly retentionPeriodMs?: number;
@@ -261,6 +263,10 @@ export class AppendChannel {
       offset: start,
       lost: end - start,
     });
+  }
+
+  touches(filter: string): boolean {
+    return this.policy.filters.some((claim) => intersects(claim, filter));
   }
 
   get start(): Offset {

@@ -19,6 +19,14 @@ export interface ReadChannel {
   readonly isBuffer?: true;
 }
 
+/** A reader is owed nothing before `from`, and from there up to `to` only what these filters match. */
+export interface ReadSection {
+  /** Undefined to read every record. */
+  readonly filters: readonly string[] | undefined;
+  readonly from: Offset;
+  readonly to: Offset;
+}
+
 /** Returns true if retention has deleted the record, so that no copy in memory may be sent. */
 export function isTrimmed({ store, isBuffer }: ReadChannel, offset: Offset): boolean {
   return offset < store.floor() && !isBuffer;
@@ -46,6 +54,7 @@ export class AppendCursor {
   #gapStart: Offset | undefined;
   /** The offset after the newest lost record that was passed. Those below it do not count again. */
   #gapEnd: Offset = 0;
+  #section: ReadSection | undefined;
 
   /**
    * @param filters returns the topic filters, or undefined to read every record. Call `drop()` when
@@ -53,6 +62,7 @@ export class AppendCursor {
    * @param passed called when retention has deleted unread records
    * @param passedGap called for each run of records that were lost to damage. Their topics are not
    *   known, so the filters do not matter.
+   * @param sections narrows the filters at an offset. Call `drop()` when it would answer otherwise.
    */
   constructor(
     private readonly channel: ReadChannel,
@@ -60,6 +70,7 @@ export class AppendCursor {
     private readonly filters: () => readonly string[] | undefined,
     private readonly passed: (position: Offset, floor: Offset) => void,
     private readonly passedGap: (start: Offset, end: Offset) => void,
+    private readonly sections?: { sectionAt(offset: Offset): ReadSection | undefined },
   ) {
     this.#at = start;
   }
@@ -75,10 +86,34 @@ export class AppendCursor {
 
   /** Returns the next matching record if it is in memory, and moves the cursor to its offset. */
   peek(): StoredRecord | undefined {
-    const record = this.#find();
+    const record = this.#findInSections();
     if (record !== undefined || this.#at > this.#gapEnd || !this.behind) this.#reportGap();
     // `fetch` reports the loss. Deleted records of other topics were passed above, and are no loss.
     return record === undefined || isTrimmed(this.channel, record.offset) ? undefined : record;
+  }
+
+  /** Moves on to the first section in which the reader may be owed a record. */
+  enterSection(): void {
+    if (this.#section !== undefined) {
+      if (this.#at < this.#section.to) return;
+      this.drop();
+    }
+    this.#section = this.sections?.sectionAt(this.#at);
+    this.#at = this.#section?.from ?? this.#at;
+  }
+
+  #findInSections(): StoredRecord | undefined {
+    for (;;) {
+      this.enterSection();
+      const record = this.#find();
+      if (this.#section === undefined || this.#at < this.#section.to) return record;
+      // The search has passed records that the filters of the next section may match.
+      this.#at = this.#section.to;
+    }
+  }
+
+  #filters(): readonly string[] | undefined {
+    return this.#section === undefined ? this.filters() : this.#section.filters;
   }
 
   #find(): StoredRecord | undefined {
@@ -99,7 +134,7 @@ export class AppendCursor {
     for (;; this.#at++) {
       const record = this.channel.tail.at(this.#at);
       if (record === undefined) return undefined;
-      const filters = this.filters();
+      const filters = this.#filters();
       if (filters === undefined || matchesAny(filters, record.message.topic)) return record;
     }
   }
@@ -139,6 +174,7 @@ export class AppendCursor {
     this.#reportGap();
     this.#leavePage();
     this.#searchedTo = this.#owedAt = 0;
+    this.#section = undefined;
     this.#epoch++;
   }
 
@@ -192,7 +228,7 @@ export class AppendCursor {
     const { store, end } = this.channel;
     const from = this.#at;
     const epoch = this.#epoch;
-    const filters = this.filters()?.concat(ERASED_TOPIC);
+    const filters = this.#filters()?.concat(ERASED_TOPIC);
     const page = await readAhead.take({ store, from, filters, records, bytes: READ_BYTES });
     if (this.#at !== from || this.#epoch !== epoch) return readAhead.release(page);
     this.#leavePage();

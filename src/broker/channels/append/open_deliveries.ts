@@ -8,17 +8,20 @@ import { resendWithheld } from "../../session/sending.ts";
 interface ChannelReader extends WindowSource {
   readonly session: Session;
   readonly kind: "append";
+  readonly hasAddedFilters: boolean;
   readonly channel: { readonly name: string; readonly provider: Pick<Provider, "flushes"> };
   flush(priority: Priority): Promise<void>;
 }
 
 /**
- * Lists the unacknowledged deliveries from one append channel to one session, in offset order.
+ * Lists the unacknowledged deliveries from one append channel to one session, as they were sent.
+ * That is the order of their offsets, apart from those that are carried over when the reader goes back.
  *
  * Normally the list is only in memory. Before a QoS 2 message is sent to a persistent session, the
  * whole list is written to storage. So after a restart, an older message that is missing from the
  * stored list needs no resending. For example, if the stored list holds the offsets 5 and 8, no
- * other message below 8 is resent.
+ * other message below 8 is resent. That does not hold for a reader that may go back, whose position
+ * is therefore stored before its rows.
  *
  * A seek empties the list. The client may still acknowledge the removed deliveries, but that no
  * longer affects the read position.
@@ -29,6 +32,8 @@ export class OpenDeliveries implements RowOrigin {
   /** Undefined until the first delivery has to be stored. */
   #rows: ChannelRows | undefined;
   #withholding = false;
+  /** The offsets of the deliveries that may lie ahead of the reader. Undefined if there are none. */
+  #carried: Set<Offset> | undefined;
 
   constructor(private readonly consumer: ChannelReader) {}
 
@@ -52,12 +57,42 @@ export class OpenDeliveries implements RowOrigin {
     return this.consumer.channel.provider.flushes;
   }
 
-  get oldest(): Offset | undefined {
-    return this.#oldest?.offset;
+  get lowest(): Offset | undefined {
+    if (this.#carried === undefined) return this.#oldest?.offset;
+    return this.entries().reduce((lowest, { offset }) => Math.min(lowest, offset), Infinity);
   }
 
-  *offsets(): Iterable<Offset> {
-    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry.offset;
+  *entries(): Generator<WindowEntry> {
+    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry;
+  }
+
+  /** The offsets come in ascending order. */
+  offsets(below: Offset = Infinity): Iterable<Offset> {
+    const offsets = this.#offsetsAsSent(below);
+    return this.#carried === undefined ? offsets : [...offsets].sort((a, b) => a - b);
+  }
+
+  *#offsetsAsSent(below: Offset): Iterable<Offset> {
+    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
+      if (entry.offset < below) yield entry.offset;
+    }
+  }
+
+  /** Keeps a listed delivery open although the reader will come to its record again. */
+  carry(offset: Offset): void {
+    (this.#carried ??= new Set()).add(offset);
+  }
+
+  carries(offset: Offset): boolean {
+    return this.#carried?.has(offset) === true;
+  }
+
+  get carriesAny(): boolean {
+    return this.#carried !== undefined;
+  }
+
+  #dropCarried(offset: Offset): void {
+    if (this.#carried?.delete(offset) && this.#carried.size === 0) this.#carried = undefined;
   }
 
   /** Only QoS 2 makes rows necessary. */
@@ -95,6 +130,7 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   #giveRowsToOlder(rows: ChannelRows): void {
+    if (this.consumer.hasAddedFilters) this.consumer.session.rows!.storeFirst(this);
     for (let entry = this.#newest; entry && !rows.has(entry.packetId); entry = entry.older) {
       rows.add(entry, this);
     }
@@ -134,6 +170,7 @@ export class OpenDeliveries implements RowOrigin {
   finish(entry: WindowEntry): boolean {
     this.#rows?.remove(entry);
     if (!this.#has(entry)) return false;
+    this.#dropCarried(entry.offset);
     const { older, newer } = entry;
     if (older === undefined) this.#oldest = newer;
     else older.newer = newer;
@@ -156,11 +193,11 @@ export class OpenDeliveries implements RowOrigin {
       return "keep";
     }
     if (entry.state !== "sent" || (!this.#withholding && !denied)) return "keep";
-    if (this.#rows?.has(entry.packetId) !== true) {
+    if (this.#rows?.has(entry.packetId) !== true && !this.consumer.hasAddedFilters) {
       this.forget(entry.offset);
       return "reread";
     }
-    // Reading again from here would repeat QoS 2 records that the client has.
+    // Reading again from here would repeat QoS 2 records, or skip those that a filter has passed.
     this.consumer.session.outbox.window.withhold(entry);
     this.#withholding = true;
     return "keep";
@@ -201,6 +238,7 @@ export class OpenDeliveries implements RowOrigin {
   forget(offset: Offset): void {
     while (this.#newest !== undefined && this.#newest.offset >= offset) {
       const entry: WindowEntry = this.#newest;
+      this.#dropCarried(entry.offset);
       this.#newest = entry.older;
       entry.older = undefined;
       entry.newer = undefined;

@@ -102,6 +102,18 @@ export class StoredPosition implements Flushable {
   }
 
   /**
+   * Like `flush`, unless what the earlier writes have left in storage is good enough.
+   * @throws StorageFailure
+   */
+  flushUnless(suffices: (stored: ReaderPosition) => boolean): Promise<void> {
+    return this.#writes.run(async () => {
+      // Until the first write, the row may have more than this object was told.
+      this.#forced ||= !this.#written;
+      if (this.#forced || !suffices(this.#stored)) await this.#write("answering");
+    });
+  }
+
+  /**
    * Writes the position unless this object has written it before.
    * @throws StorageFailure
    */

@@ -16,7 +16,7 @@ export interface ReaderTopics {
   /** Undefined if all records must be read. */
   readonly filters: readonly string[] | undefined;
   /** Decides on a record that matches the filters. */
-  gets(message: Message): boolean;
+  gets(message: Message, offset: Offset): boolean;
   /** False if the reader may get fewer records than `gets` says. */
   readonly sure: boolean;
 }

@@ -47,7 +47,7 @@ export async function countMove(
   let read = start;
   for await (const { records, next } of pagesOf(store, start, end, filters)) {
     for (const { offset, message } of records) {
-      if (!gets(message)) continue;
+      if (!gets(message, offset)) continue;
       const isDone = doneIn(offset, offset + 1) > 0;
       if (offset < to) skipped += Number(!isDone);
       else repeated += Number(isDone || sent.has(offset));

@@ -140,7 +140,10 @@ async function countedSession(
       { offset: channel.start },
     inFlight: [],
   };
-  return { progress, ...topicsOfSession(broker, channel, session) };
+  const topics = topicsOfSession(broker, channel, session);
+  // The count does not know what single filters have had beyond the position.
+  const sure = topics.sure && !channel.consumer(session)?.cursor.added?.passesOverAny;
+  return { progress, ...topics, sure };
 }
 
 function countedGroup(reader: GroupReader): CountedReader {

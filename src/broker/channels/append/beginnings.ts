@@ -1,0 +1,110 @@
+import { NANOSECONDS_PER_MS } from "../../../platform/time/clock.ts";
+import type { Timer } from "../../../platform/time/timers.ts";
+import type { Offset } from "../../../storage/record.ts";
+import type { StoredBeginning } from "../../../storage/sessions/filter_progress.ts";
+import type { Context } from "../../context.ts";
+
+/** For this long after a session has begun to read, its further filters begin at the same place. */
+export const BEGINNING_MS = 30_000;
+
+/** The offset of a beginning whose filters each get only the records that follow their SUBSCRIBE. */
+export const AT_THE_END: Offset = Infinity;
+
+/** A session that unsubscribes from everything begins again, perhaps before its first time is over. */
+const MOST_BEGINNINGS = 4;
+
+interface Beginning {
+  offset: Offset;
+  /** Set once the time has been given again. */
+  endsAt?: number | undefined;
+  /** Undefined while it waits for the next connection. */
+  timer?: Timer | undefined;
+}
+
+/**
+ * Remembers for a limited time where a session began to read a channel. If the connection ends within
+ * that time, the next one gets the whole time again, once.
+ */
+export class Beginnings {
+  #all: Beginning[] = [];
+
+  constructor(
+    private readonly context: Pick<Context, "clock" | "timers">,
+    private readonly owner: { beginningsChanged(): void },
+    stored: readonly StoredBeginning[] = [],
+  ) {
+    for (const { offset, endsAt } of stored) {
+      const beginning: Beginning = { offset, endsAt };
+      if (endsAt !== undefined) {
+        const leftMs = endsAt - this.#wallMs();
+        // More than the whole time is left only if the clock was set back.
+        if (leftMs <= 0 || leftMs > BEGINNING_MS) continue;
+        this.#endAfter(beginning, leftMs);
+      }
+      this.#all.push(beginning);
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#all.length === 0;
+  }
+
+  /** The lowest offset of all, which is `AT_THE_END` if there is none. */
+  get offset(): Offset {
+    let lowest = AT_THE_END;
+    for (const { offset } of this.#all) lowest = Math.min(lowest, offset);
+    return lowest;
+  }
+
+  /** Its time runs from the next call of `connected`, or from now if the client is connected. */
+  add(offset: Offset, isConnected: boolean): void {
+    if (this.#all.length >= MOST_BEGINNINGS || this.#all.at(-1)?.offset === offset) {
+      this.#all.pop()!.timer?.cancel();
+    }
+    const beginning = { offset };
+    this.#all = this.#all.concat(beginning);
+    if (isConnected) this.#endAfter(beginning, BEGINNING_MS);
+  }
+
+  moveTo(offset: Offset): void {
+    for (const beginning of this.#all) beginning.offset = offset;
+  }
+
+  disconnected(): void {
+    for (const beginning of this.#all) {
+      if (beginning.endsAt !== undefined) continue;
+      beginning.timer?.cancel();
+      beginning.timer = undefined;
+    }
+  }
+
+  connected(): void {
+    for (const beginning of this.#all) {
+      if (beginning.timer !== undefined) continue;
+      beginning.endsAt = this.#wallMs() + BEGINNING_MS;
+      this.#endAfter(beginning, BEGINNING_MS);
+      this.owner.beginningsChanged();
+    }
+  }
+
+  #endAfter(beginning: Beginning, delayMs: number): void {
+    beginning.timer = this.context.timers.after(delayMs, () => {
+      this.#all = this.#all.filter((each) => each !== beginning);
+      this.owner.beginningsChanged();
+    });
+  }
+
+  #wallMs(): number {
+    return Number(this.context.clock.wall() / NANOSECONDS_PER_MS);
+  }
+
+  toStore(): StoredBeginning[] {
+    return this.#all.filter(({ offset }) => offset !== AT_THE_END)
+      .map(({ offset, endsAt }) => endsAt === undefined ? { offset } : { offset, endsAt });
+  }
+
+  close(): void {
+    for (const { timer } of this.#all) timer?.cancel();
+    this.#all = [];
+  }
+}

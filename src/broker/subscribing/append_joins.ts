@@ -1,0 +1,189 @@
+import type { Offset } from "../../storage/record.ts";
+import { BEGINNING_MS } from "../channels/append/beginnings.ts";
+import type { AppendChannel } from "../channels/append/channel.ts";
+import type { AppendConsumer } from "../channels/append/consumer.ts";
+import type { Channel } from "../channels/channel.ts";
+import type { Context } from "../context.ts";
+import type { Routes } from "../routes.ts";
+import type { Session } from "../session/session.ts";
+import { isPlain } from "./filter_admission.ts";
+import type { Grantable } from "./joins.ts";
+import { filtersOf, type Starts } from "./subscription_writes.ts";
+
+/**
+ * Decides where the filters of a SUBSCRIBE start in `append` channels, as the keys `replay_added_filters`
+ * and `skip_per_filter` say. A SUBSCRIBE calls `expect` before its writes, `join` with its SUBACK, or
+ * `settle` if it is refused.
+ */
+export class AppendJoins {
+  /** The consumers that `expect` has made, until their first filter takes effect. */
+  readonly #unused = new WeakSet<AppendConsumer>();
+  /** Where and when readers began. It is kept only until `replay_added_filters` was suggested. */
+  #began: WeakMap<AppendConsumer, { offset: Offset; at: number }> | undefined;
+  #skipSuggested = false;
+
+  constructor(private readonly context: Context, private readonly routes: Routes<Channel>) {
+    if (context.replayAddedFilters === undefined) this.#began = new WeakMap();
+  }
+
+  expect(session: Session, granted: readonly Grantable[], starts: Starts): void {
+    const { replayAddedFilters, skipPerFilter = false } = this.context;
+    if (!this.#isPerFilter || session.ended) return;
+    // What No Local has withheld must not follow newer records after a restart.
+    for (const filter of filtersOf(granted.filter((each) => liftsNoLocal(session, each)))) {
+      for (const { cursor } of this.#consumers(session, [filter])) {
+        cursor.useAdded().notePassed([session.subscriptions.get(filter)!]);
+      }
+    }
+    const replays = replayAddedFilters && !session.lifetime.bridge;
+    for (const [channel, filters] of this.#byChannel(granted.filter(({ fresh }) => fresh))) {
+      const known = channel.consumer(session);
+      const consumer = known ?? channel.join(session, starts.get(channel), false);
+      if (known === undefined) {
+        consumer.pause();
+        this.#unused.add(consumer);
+      }
+      const { paused } = consumer;
+      const added = consumer.cursor.useAdded();
+      const isTail = channel.policy.start === "tail";
+      const isNew = this.#unused.has(consumer) && starts.get(channel) === undefined;
+      const skipsAbsence = skipPerFilter && isTail && paused && known !== undefined &&
+        !session.durable && !consumer.chosen;
+      if (replays && paused && !added.expectsAny) {
+        if (isTail && isNew || skipsAbsence) added.begin(true);
+        else if (known === undefined || session.durable) added.begin(false);
+      }
+      for (const { subscription } of filters) {
+        const fromNow = skipsAbsence || skipPerFilter && subscription.retainHandling === 2;
+        added.expect(subscription, fromNow);
+      }
+    }
+  }
+
+  /** Returns the consumers whose positions must be stored before these subscriptions. */
+  expecting(session: Session, granted: readonly Grantable[]): AppendConsumer[] {
+    const changed = granted.filter((each) => each.fresh || liftsNoLocal(session, each));
+    return this.#isPerFilter ? this.#consumers(session, filtersOf(changed)) : [];
+  }
+
+  get #isPerFilter(): boolean {
+    return this.context.replayAddedFilters === true || this.context.skipPerFilter === true;
+  }
+
+  /** @param record gives the session all the subscriptions, before any record is sent for one */
+  join(session: Session, granted: readonly Grantable[], starts: Starts, record: () => void): void {
+    const channels = this.#byChannel(granted);
+    for (const [channel, filters] of channels) {
+      channel.consumer(session)?.cursor.goBackFor(filtersOf(filters));
+    }
+    record();
+    for (const [channel, filters] of channels) {
+      const skipsAll = !this.context.skipPerFilter && filters.some(asksForNothingOld);
+      const known = channel.consumer(session);
+      if (skipsAll) this.#suggestSkip(session, channel, filters);
+      const consumer = channel.join(session, starts.get(channel), skipsAll);
+      if (known !== undefined && skipsAll) consumer.seek(channel.store.next());
+      this.#suggestReplay(consumer, channel, known === undefined, filters);
+      this.#unused.delete(consumer);
+      consumer.cursor.settleFilters(filtersOf(filters));
+      consumer.unpause();
+    }
+  }
+
+  /** Forgets those of these filters that were expected and have not taken effect. */
+  settle(session: Session, granted: readonly Grantable[]): void {
+    for (const [channel, filters] of this.#byChannel(granted)) {
+      const consumer = channel.consumer(session);
+      consumer?.cursor.settleFilters(filtersOf(filters));
+      if (consumer === undefined || !this.#unused.has(consumer)) continue;
+      if (!consumer.cursor.added?.expectsAny) channel.leave(session);
+    }
+  }
+
+  /**
+   * Stores what these filters have had before `remove` runs, so that a replay after a restart does not
+   * repeat it. A failed write is logged and retried, and does not hold up the removal.
+   */
+  async removing<T>(
+    session: Session,
+    filters: readonly string[],
+    remove: () => Promise<T>,
+  ): Promise<T> {
+    const consumers = this.#consumers(session, session.lifetime.stored ? filters : [])
+      .filter(({ cursor }) => cursor.added?.mayGoBack);
+    if (consumers.length === 0) return remove();
+    const states = consumers.map(({ cursor }) => cursor.useAdded());
+    for (const added of states) added.removing = true;
+    try {
+      await Promise.all(consumers.map((consumer) => consumer.storeNow()));
+      return await remove();
+    } finally {
+      for (const added of states) added.removing = false;
+    }
+  }
+
+  #consumers(session: Session, filters: readonly string[]): AppendConsumer[] {
+    const channels = new Set(filters.flatMap((filter) => this.#channels(filter)));
+    return [...channels].flatMap((channel) => channel.consumer(session) ?? []);
+  }
+
+  #channels(filter: string): AppendChannel[] {
+    if (!isPlain(filter)) return [];
+    return this.routes.touched(filter).filter((channel) => channel.kind === "append");
+  }
+
+  #byChannel(granted: readonly Grantable[]): Map<AppendChannel, Grantable[]> {
+    const channels = new Map<AppendChannel, Grantable[]>();
+    for (const each of granted) {
+      for (const channel of this.#channels(each.subscription.filter)) {
+        channels.getOrInsertComputed(channel, () => []).push(each);
+      }
+    }
+    return channels;
+  }
+
+  #suggestReplay(
+    consumer: AppendConsumer,
+    channel: AppendChannel,
+    isNew: boolean,
+    filters: readonly Grantable[],
+  ): void {
+    const { session, cursor: { next } } = consumer;
+    if (this.#began === undefined || session.lifetime.bridge) return;
+    const at = this.context.clock.monotonic();
+    if (isNew ? channel.policy.start !== "tail" : consumer.paused && session.durable) {
+      return void this.#began.set(consumer, { offset: next, at });
+    }
+    const began = this.#began.get(consumer);
+    const added = filters.find((each) => each.fresh && !asksForNothingOld(each));
+    if (!began || !added || at - began.at > BEGINNING_MS || next <= began.offset) return;
+    this.#began = undefined;
+    this.context.log.warn("a reader may have missed records because it added a filter later", {
+      client: session.clientId,
+      channel: channel.name,
+      filter: added.subscription.filter,
+      remedy: "broker.session.replay_added_filters: true",
+    });
+  }
+
+  #suggestSkip(session: Session, channel: AppendChannel, filters: readonly Grantable[]): void {
+    if (this.#skipSuggested || this.context.skipPerFilter !== undefined) return;
+    const known = channel.consumer(session);
+    const othersWait = known?.paused === false || !filters.every(asksForNothingOld);
+    if (!othersWait || (known?.position ?? channel.start) >= channel.end) return;
+    this.#skipSuggested = true;
+    this.context.log.warn("a reader may have missed records because of Retain Handling 2", {
+      client: session.clientId,
+      channel: channel.name,
+      remedy: "broker.session.skip_per_filter: true",
+    });
+  }
+}
+
+function asksForNothingOld({ request }: Grantable): boolean {
+  return request.retainHandling === 2;
+}
+
+function liftsNoLocal({ subscriptions }: Session, { request }: Grantable): boolean {
+  return !request.noLocal && subscriptions.get(request.filter)?.noLocal === true;
+}
