@@ -1,0 +1,324 @@
+/** What the random histories of `tests/readers/` do not reach: storage, bounds, other readers and the log. */
+import assert from "node:assert/strict";
+import { slice } from "../../../src/topics/partition.ts";
+import {
+  durable,
+  left,
+  nothingMore,
+  pinged,
+  published,
+  subscribed,
+  taken,
+  takenAll,
+} from "../../support/clients.ts";
+import { House, type HouseOptions, overBoth, text } from "../../support/house.ts";
+import { encodeConnect } from "../../support/mqtt_bytes.ts";
+import { until } from "../../support/wait.ts";
+import { WireClient } from "../../support/wire.ts";
+import { connect, expire } from "./passed_sessions.ts";
+
+const channels = `
+events: {type: append, upgrade_qos: true, retention_period: 1h}
+new: {type: append, start: tail}`;
+const SITE: HouseOptions = { channels, defaults: 2027 };
+
+/** Publishes each word to the topic of its first letter. */
+async function fill(house: House, words: string, channel = "events"): Promise<void> {
+  using writer = await house.client();
+  for (const word of words.split(" ")) await published(writer, `${channel}/${word[0]}`, word);
+}
+
+async function reader(house: House, properties = {}): Promise<WireClient> {
+  return (await durable(house, "reader", { keepAlive: 0, expiry: 86_400, properties })).client;
+}
+
+/** Acknowledges these payloads, and asserts that nothing follows them. */
+async function gets(client: WireClient, words: string): Promise<void> {
+  const got = await takenAll(client, words.split(" ").length);
+  assert.equal(got.map(text).join(" "), words);
+  await nothingMore(client);
+}
+
+async function unsubscribed(client: WireClient, filter: string): Promise<void> {
+  await client.unsubscribe({ filters: [filter] });
+  await client.expectUnsuback(1);
+}
+
+async function stored(house: House) {
+  await house.broker.context.drain.flush("connected");
+  return (await house.providers.get("store")!.append("events").position("mqtt:reader"))!;
+}
+
+/** Returns a reader that has had the topic a, and whose stored position is past the topic b. */
+async function pastB(house: House): Promise<WireClient> {
+  await fill(house, "a1 b1 a2 b2");
+  const client = await reader(house);
+  await subscribed(client, "events/a");
+  await gets(client, "a1 a2");
+  assert.equal((await stored(house)).offset, 5);
+  return client;
+}
+
+overBoth(
+  "D11.44 a position is one number again once the time is over and the reader has caught up",
+  SITE,
+  async (house) => {
+    using client = await pastB(house);
+    await subscribed(client, "events/b");
+    const first = await client.expectPublish("events/b", "b1");
+    await gets(client, "b2");
+    await house.time.pass(31_000);
+    assert.equal((await stored(house)).filterProgress!.beginnings, undefined);
+    await client.puback(first.packetId);
+    await pinged(client);
+    const { offset, filterProgress } = await stored(house);
+    assert.deepEqual([offset, filterProgress], [5, undefined]);
+  },
+);
+
+Deno.test("D11.44 the SUBACK waits for the position, and the other filters go on meanwhile", async () => {
+  await using house = await House.open(SITE);
+  using client = await pastB(house);
+  const gate = house.faults.hold("events.savePosition");
+  await client.subscribe({ subscriptions: [{ filter: "events/b", qos: 1 }] });
+  await until("the position's write", () => gate.waiting > 0);
+  await fill(house, "b3 a3");
+  await client.expectPublish("events/a", "a3");
+  gate.open();
+  await client.expectSuback(1, [1]);
+
+  await using after = await house.killed();
+  using back = await reader(after);
+  await gets(back, "b1 b2 b3 a3");
+});
+
+for (const place of ["events.savePosition", "sessions.save"]) {
+  Deno.test(`D11.44 a filter that is refused at ${place} leaves no start behind`, async () => {
+    await using house = await House.open(SITE);
+    using client = await pastB(house);
+    for (const retainHandling of [0, 2]) {
+      house.faults.refuse(place, "full", 1);
+      await client.subscribe({ subscriptions: [{ filter: "events/b", qos: 1, retainHandling }] });
+      await client.expectSuback(1, [0x97]);
+      await nothingMore(client);
+      assert.equal((await stored(house)).offset, 5);
+    }
+    await subscribed(client, "events/b");
+    await gets(client, "b1 b2");
+  });
+
+  Deno.test(`a first SUBSCRIBE that is refused at ${place} can be repeated`, async () => {
+    await using house = await House.open(SITE);
+    await fill(house, "a1 b1");
+    using client = await reader(house);
+    house.faults.refuse(place, "full", 1);
+    await client.subscribe({ subscriptions: [{ filter: "events/a", qos: 1, retainHandling: 2 }] });
+    await client.expectSuback(1, [0x97]);
+    await subscribed(client, "events/a");
+    await using after = await house.killed();
+    using back = await reader(after);
+    await gets(back, "a1");
+  });
+}
+
+Deno.test("D11.44 further filters write no position while the stored one has not moved", async () => {
+  await using house = await House.open(SITE);
+  await fill(house, "a1 b1 c1");
+  using client = await reader(house);
+  for (const topic of "abc") {
+    await subscribed(client, `events/${topic}`);
+    await gets(client, `${topic}1`);
+  }
+  assert.equal(house.faults.calls.get("events.savePosition"), 1);
+});
+
+Deno.test("D11.44 past the bound, a restart repeats records and skips none", async () => {
+  await using house = await House.open(SITE);
+  const filters = Array.from({ length: 200 }, (_, n) => `events/${"x".repeat(500)}/${n}`);
+  await fill(house, "b1");
+  using writer = await house.client();
+  for (const topic of filters) await published(writer, topic, "old");
+  await fill(house, "b2");
+  using client = await reader(house);
+  for (const filter of filters) {
+    await subscribed(client, filter);
+    await taken(client, filter);
+  }
+  await pinged(client);
+  await stored(house);
+  await subscribed(client, "events/b");
+  for (const payload of ["b1", "b2"]) await client.expectPublish("events/b", payload);
+  const { filterProgress } = await stored(house);
+  assert.ok(JSON.stringify(filterProgress).length < 66_000);
+
+  await using after = await house.killed();
+  using back = await reader(after);
+  await gets(back, `b1 ${"old ".repeat(200 - filterProgress!.passed!.length)}b2`);
+});
+
+Deno.test("D11.42 a replay reads only the records of the added filter", async () => {
+  await using house = await House.open(SITE);
+  using client = await pastB(house);
+  const store = house.providers.get("store")!.append("events");
+  const read = store.readMatching.bind(store);
+  const asked: string[] = [];
+  store.readMatching = (from, filters, ...rest) => {
+    asked.push(...filters.filter((filter) => filter.startsWith("events/")));
+    return read(from, filters, ...rest);
+  };
+  await subscribed(client, "events/b");
+  await gets(client, "b1 b2");
+  assert.deepEqual(asked, ["events/b"]);
+});
+
+Deno.test("D11.42 a filter gets the partitions that an earlier one has left out", async () => {
+  await using house = await House.open(SITE);
+  await fill(house, "a b c d e f");
+  using client = await reader(house);
+  const userProperties = [["saguin-filter", "topic_hash(2, 0)"]];
+  await client.subscribe({
+    subscriptions: [{ filter: "events/+", qos: 1 }],
+    properties: { userProperties },
+  });
+  await client.expectSuback(1, [1]);
+  const parts = Object.groupBy("abcdef", (topic) => slice(`events/${topic}`, 2));
+  await gets(client, parts[0]!.join(" "));
+  await subscribed(client, "events/#");
+  await gets(client, parts[1]!.join(" "));
+});
+
+Deno.test("D11.42 a filter that follows a seek begins where the seek went", async () => {
+  await using house = await House.open(SITE);
+  using client = await pastB(house);
+  await published(client, "$saguin/consumer/events/seek", "3", { qos: 0 });
+  await gets(client, "3 a2");
+  await subscribed(client, "events/b");
+  await gets(client, "b2");
+});
+
+Deno.test("D11.42 a bridge gets no replay for an added filter", async () => {
+  await using house = await House.open(SITE);
+  await fill(house, "b1 a1");
+  using bridge = await WireClient.open(house.port, 4);
+  const packet = encodeConnect({ level: 4, clientId: "bridge", cleanStart: false });
+  // The top bit of the protocol level announces a bridge.
+  packet[8] |= 0x80;
+  await bridge.send(packet);
+  await bridge.expectConnack();
+  await subscribed(bridge, "events/a");
+  await gets(bridge, "a1");
+  await subscribed(bridge, "events/b");
+  await nothingMore(bridge);
+});
+
+Deno.test("D11.42 a filter begins at the floor if retention has passed the reader's beginning", async () => {
+  await using house = await House.open(SITE);
+  await left(await pastB(house));
+  await expire(house, 70, { events: 5 });
+  await fill(house, "b3 a3");
+  using back = await reader(house);
+  await gets(back, "a3");
+  await subscribed(back, "events/b");
+  await gets(back, "b3");
+  assert.deepEqual([...house.counters.positionLosses.values()], []);
+});
+
+Deno.test("I1 retention that passes an unfinished replay is reported, also after a kill", async () => {
+  await using house = await House.open(SITE);
+  using client = await pastB(house);
+  await subscribed(client, "events/b");
+  await using after = await house.killed();
+  await expire(after, 70, { events: 5 });
+  using back = await connect(after, "reader");
+  assert.deepEqual(back.gaps, ["events"]);
+});
+
+Deno.test("a replay is finished although its key was switched off meanwhile", async () => {
+  await using house = await House.open(SITE);
+  using client = await pastB(house);
+  await subscribed(client, "events/b");
+  house.change({ defaults: undefined });
+  await house.restart();
+  using back = await reader(house);
+  await gets(back, "b1 b2");
+  assert.equal((await stored(house)).filterProgress, undefined);
+});
+
+Deno.test("D11.43 a waiting record lacks the QoS and identifier of a filter that asked for nothing old", async () => {
+  await using house = await House.open({ channels, broker: "session: {skip_per_filter: true}" });
+  await fill(house, "a1 b1 a2");
+  using client = await reader(house, { receiveMaximum: 1 });
+  await subscribed(client, "events/a");
+  const first = await client.expectPublish("events/a", "a1");
+  await client.subscribe({
+    subscriptions: [{ filter: "events/#", qos: 2, retainHandling: 2 }],
+    properties: { subscriptionIdentifiers: [7] },
+  });
+  await client.expectSuback(1, [2]);
+  await fill(house, "a3");
+  await client.puback(first.packetId);
+  const got = (await takenAll(client, 2))
+    .map((each) => [text(each), each.qos, each.properties.subscriptionIdentifiers]);
+  assert.deepEqual(got, [["a2", 1, undefined], ["a3", 2, [7]]]);
+});
+
+Deno.test("D11.45 a replay sends no old record of a topic that has had a new one", async () => {
+  await using house = await House.open(SITE);
+  await fill(house, "a1 b1");
+  using client = await reader(house);
+  await subscribed(client, "events/#", 1, { retainHandling: 2 });
+  await fill(house, "a2");
+  await gets(client, "a2");
+  await subscribed(client, "events/+");
+  await gets(client, "b1");
+});
+
+Deno.test("a session that unsubscribed with a QoS 2 record open keeps its backlog through a restart and retention", async () => {
+  await using house = await House.open({ channels });
+  await fill(house, "x1");
+  await house.time.leap(40 * 60_000);
+  await fill(house, "a1");
+  using client = await reader(house);
+  await subscribed(client, "events/a", 2);
+  await client.expectPublish("events/a", "a1");
+  await unsubscribed(client, "events/a");
+  await fill(house, "a2 a3 a4 a5 a6 a7 a8");
+  await house.restart();
+  await expire(house, 30, { events: 2 });
+  using back = await reader(house);
+  await gets(back, "a1");
+  await subscribed(back, "events/a");
+  await gets(back, "a2 a3 a4 a5 a6 a7 a8");
+});
+
+for (const written of [false, true]) {
+  const name = written
+    ? "the log names no key that the file switches off"
+    : "the log names each key that is off by default, once";
+  Deno.test(name, async () => {
+    const broker = "session: {replay_added_filters: false, skip_per_filter: false}";
+    await using house = await House.open({ channels, ...written && { broker } });
+    const remedies = () =>
+      house.log.lines.filter(({ msg }) => msg.startsWith("a reader may have missed")).map((
+        { fields },
+      ) => fields.remedy);
+    await fill(house, "b1 a1");
+    using harmless = await house.client();
+    await subscribed(harmless, "events/a", 1, { retainHandling: 2 });
+    await subscribed(harmless, "events/a", 1, { retainHandling: 2 });
+    await subscribed(harmless, "new/a");
+    await fill(house, "b1", "new");
+    await subscribed(harmless, "new/b");
+    assert.deepEqual(remedies(), []);
+    for (const clientId of ["one", "two"]) {
+      using client = await house.client({ clientId });
+      await subscribed(client, "events/a");
+      await client.expectPublish("events/a", "a1");
+      await subscribed(client, "events/b");
+      await subscribed(client, "events/a", 1, { retainHandling: 2 });
+      await nothingMore(client);
+    }
+    const keys = written ? [] : ["replay_added_filters", "skip_per_filter"];
+    assert.deepEqual(remedies(), keys.map((key) => `broker.session.${key}: true`));
+  });
+}
