@@ -267,13 +267,14 @@ bin/saguin: Makefile packaging/run_flags | dependencies
 FLAGS = $(shell tr '\n' ' ' <packaging/run_flags)
 
 # The quickstart keeps its files below run/ instead of where an installed broker would. Paths are
-# absolute, so they follow a clone that was moved; whatever else was changed in the file stays.
+# absolute, so they follow a clone that was moved; whatever else was changed in the file stays,
+# also when the fixture is newer.
 RUN_FOR_SED := $(subst &,\&,$(CURDIR))/run
 run/saguin.yaml: fixtures/quickstart.yaml FORCE
 	@mkdir -p run
-	@if [ ! -e $@ ] || [ $< -nt $@ ]; then sed "s#/var/lib/saguin#$(RUN_FOR_SED)#g" $< > $@; fi
+	@if [ ! -e $@ ]; then sed "s#/var/lib/saguin#$(RUN_FOR_SED)#g" $< > $@.new && mv $@.new $@; fi
 	@was=$$(sed -n 's#.*file_path: \(/.*/run\)/quickstart.db.*#\1#p' $@); \
 	if [ -n "$$was" ] && [ "$$was" != "$(CURDIR)/run" ]; then \
-	  sed "s#$$was/#$(RUN_FOR_SED)/#g" $@ > $@.new && mv $@.new $@; \
+	  cp -p $@ $@.new && sed "s#$$was/#$(RUN_FOR_SED)/#g" $@ > $@.new && mv $@.new $@; \
 	fi
 FORCE:
