@@ -3,6 +3,7 @@ import { type Credentials, listenersWithoutIdentity } from "../auth/credentials.
 import { BridgeRoutes } from "../bridge/describe.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { visible } from "../platform/text/visible.ts";
+import { defaultsAdvice } from "../config/defaults/advice.ts";
 import { ignoredVariableWarnings } from "../config/defaults/ignored_variables.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { loadConfiguration } from "../config/load.ts";
@@ -255,6 +256,7 @@ async function checkConfig(
     summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
       summaryOf(loaded);
     for (const line of start?.lines ?? []) summary += `${visible(line)}\n`;
+    if (!output) summary += defaultsAdvice(settings, file);
   } else on.stderr(findings);
   if (output) {
     on.stderr(summary);

@@ -36,6 +36,10 @@ export function variablesOf(environment: Variables): Variables {
  */
 export function absolutePath(path: string, { file, line }: Place): string {
   if (path.startsWith("/")) return path;
-  const hasFolder = line > 0 && !/^\/(dev\/(stdin$|null$|fd\/)|proc\/\w+\/fd\/)/.test(file);
+  const hasFolder = line > 0 && !isPiped(file);
   return resolve(fromStartFolder(hasFolder ? dirname(file) : "."), path);
+}
+
+export function isPiped(file: string): boolean {
+  return /^\/(dev\/(stdin$|null$|fd\/)|proc\/\w+\/fd\/)/.test(file);
 }
