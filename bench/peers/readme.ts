@@ -46,7 +46,7 @@ export function readmeFigures(
     `and ${day("mosquitto")} times mosquitto's.`,
     `- That day writes ${
       figure(writes.ours)
-    } GB. With [\`store_after: 50ms\`](rfcs/manual/sd-card.md#qos-1-messages-on-ordinary-topics),\n  which \`saguin --init\` sets, ` +
+    } GB. With [\`store_after: 50ms\`](rfcs/manual/sd-card.md#qos-1-messages-on-ordinary-topics),\n  which \`defaults: 2027\` sets, ` +
     `it writes ${figure(writes.theirs)} GB.`,
   ].join("\n");
 }

@@ -1,3 +1,5 @@
+import { DEFAULTS_LINE } from "../config/table/key.ts";
+
 export const CONFIGURATION_FILE = "saguin.yaml";
 export const USERS_FILE = "users.passwd";
 export const OPERATORS_FILE = "operators.passwd";
@@ -6,6 +8,8 @@ export const TEMPLATE =
   `# The configuration of a saguin broker. A key that is not written here has its default.
 # Paths start at the folder of this file. The broker keeps its data in saguin-data/.
 # Check a change with: saguin --check-config ${CONFIGURATION_FILE} --strict
+
+${DEFAULTS_LINE} # the recommended defaults for the keys that are not written here
 
 broker:
   mqtt:

@@ -1,6 +1,7 @@
 /** Translates a mosquitto installation into saguin.yaml, acl.yaml and the files that they name. */
 import { join } from "node:path/posix";
 import { Document, isScalar, visit } from "yaml";
+import { DEFAULTS_YEAR } from "../config/table/key.ts";
 import { visible } from "../platform/text/visible.ts";
 import { writeSize } from "../config/values/units.ts";
 import { inflightMessages, seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
@@ -74,6 +75,7 @@ export function translate(
   const mayWait = !broker.flag("autosave_on_changes") &&
     (broker.bound("autosave_interval") ?? Infinity) >= RETAINED_WAIT_SECONDS;
   const document = {
+    defaults: Number(DEFAULTS_YEAR),
     broker: {
       id: "saguin",
       start_link: false,

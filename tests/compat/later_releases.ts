@@ -64,10 +64,19 @@ export const SLOW_START: Exception = {
 export const KILLED_CONVERSION: Exception = {
   file: "crash/killed_migration_test.ts",
   reason: "a step that uses the release's own source",
-  detail: "The killed conversion is the release's own, and today's writes two further keys.",
+  detail: "The killed conversion is the release's own, and today's writes further keys.",
   replace: [[
     '"new/saguin.yaml"), written)',
-    '"new/saguin.yaml").replace(/^ +(single_identifier_for|announce_stop):.*\\n/gm, ""), written)',
+    '"new/saguin.yaml").replace(/^ *(defaults|single_identifier_for|announce_stop):.*\\n/gm, ""), written)',
+  ]],
+};
+
+/** For 0.7.0, whose conversion lacks only the line. */
+export const KILLED_CONVERSION_WITHOUT_LINE: Exception = {
+  ...KILLED_CONVERSION,
+  replace: [[
+    '"new/saguin.yaml"), written)',
+    '"new/saguin.yaml").replace("defaults: 2027\\n", ""), written)',
   ]],
 };
 

@@ -65,8 +65,8 @@ export function unpack({ commit, exceptions }: Release): string {
   return folder;
 }
 
-/** Unpacks a release's source below `run/released`, and returns the command that runs its broker. */
-export function releasedCommand(commit: string): string[] {
+/** Unpacks a release's source below `run/released`, and returns the folder. */
+export function releasedSource(commit: string): string {
   const folder = `${ROOT}run/released/${run("git", "rev-parse", commit).trim()}`;
   Deno.mkdirSync(folder, { recursive: true });
   // Another test may be unpacking the same release, or running it.
@@ -76,8 +76,23 @@ export function releasedCommand(commit: string): string[] {
   run("tar", "--skip-old-files", "-xf", `${folder}.tar`, "-C", folder);
   Deno.removeSync(`${folder}.tar`);
   installDependencies(folder);
+  return folder;
+}
+
+/** Returns the command that runs a release's broker. */
+export function releasedCommand(commit: string): string[] {
+  const folder = releasedSource(commit);
   const flags = ["--quiet", "--cached-only", "--allow-all", `--config=${folder}/deno.json`];
   return [Deno.execPath(), "run", ...flags, `${folder}/main.ts`];
+}
+
+/** Returns the texts of a release's files whose paths match, by path. */
+export function releasedFiles(commit: string, paths: RegExp): Map<string, string> {
+  const names = run("git", "ls-tree", "-r", "--name-only", commit).split("\n");
+  return new Map(
+    names.filter((name) => paths.test(name))
+      .map((name) => [name, run("git", "show", `${commit}:${name}`)]),
+  );
 }
 
 /** Fills Deno's cache with the release's locked packages. A second run stays offline. */

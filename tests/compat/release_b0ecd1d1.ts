@@ -2,6 +2,7 @@
 import { SLOW_RABBITMQ } from "./exception.ts";
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
 import {
+  KILLED_CONVERSION_WITHOUT_LINE,
   LATER_EXCEPTIONS,
   LATER_NOT_BLACK_BOX,
   STARTED_FROM_SOURCE,
@@ -30,6 +31,7 @@ export const RELEASE_B0ECD1D1: Release = {
   },
   exceptions: [
     ...LATER_EXCEPTIONS.filter((exception) => !INCLUDED.includes(exception)),
+    KILLED_CONVERSION_WITHOUT_LINE,
     withVersion("0.7.0"),
     STARTED_FROM_SOURCE,
     withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),
