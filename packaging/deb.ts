@@ -26,7 +26,7 @@ const DOC = "usr/share/doc/saguin";
 const FILES: readonly (readonly [string, string, number])[] = [
   ["saguin", "usr/bin/saguin", 0o755],
   ["saguin.service", "usr/lib/systemd/system/saguin.service", 0o644],
-  ["saguin.yaml", "etc/saguin/saguin.yaml", 0o644],
+  ["saguin.yaml", "usr/share/saguin/saguin.yaml", 0o644],
   ["THIRD-PARTY-NOTICES.txt", `${DOC}/THIRD-PARTY-NOTICES.txt`, 0o644],
 ];
 
@@ -89,6 +89,8 @@ export async function packageOf(
     const bytes = new TextEncoder().encode(text);
     put(`${tree}/${path}`, path.endsWith(".gz") ? gzipSync(bytes, { level: 9 }) : bytes, 0o644);
   }
+  // The package owns the folder, but not the file that postinst copies into it.
+  Deno.mkdirSync(`${tree}/etc/saguin`, { recursive: true, mode: 0o755 });
 
   const bytes = filesBelow(tree, ".")
     .reduce((sum, path) => sum + Deno.statSync(`${tree}/${path}`).size, 0);
@@ -97,9 +99,8 @@ export async function packageOf(
     .replace("@ARCHITECTURE@", target.debian!)
     .replace("@INSTALLED_SIZE@", String(Math.ceil(bytes / 1024)));
   put(`${tree}/DEBIAN/control`, new TextEncoder().encode(control), 0o644);
-  for (const name of ["conffiles", ...SCRIPTS]) {
-    const mode = name === "conffiles" ? 0o644 : 0o755;
-    put(`${tree}/DEBIAN/${name}`, Deno.readFileSync(`${ROOT}/packaging/debian/${name}`), mode);
+  for (const name of SCRIPTS) {
+    put(`${tree}/DEBIAN/${name}`, Deno.readFileSync(`${ROOT}/packaging/debian/${name}`), 0o755);
   }
   const path = `${into}/${debianFileName(VERSION, target.debian!)}`;
   // Use gzip. The contents barely compress any further, so a slower method is not worth the time.

@@ -2,6 +2,8 @@
 # keeps everything in one database. `saguin --check-config /etc/saguin/saguin.yaml --strict`
 # checks a change, a restart applies it.
 
+defaults: 2027 # the recommended default values; a key that you write wins
+
 broker:
   id: saguin # what log lines and metrics call this broker
   start_link: false # the log never gets a link that allows everything on the page
