@@ -173,6 +173,21 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     sayUnclaimed(all, this.name, this.log);
   }
 
+  protected foundGarbledPosition(): void {
+    this.garbled.warning.add(
+      "a reader is back at its last sound position, and may get messages twice",
+    );
+  }
+
+  protected repairedProgress(positions: number): void {
+    if (positions === 0) return;
+    this.log.warn("the stored progress of filters was damaged; readers may get records twice", {
+      provider: this.name,
+      positions,
+    });
+    this.foundGarbledPosition();
+  }
+
   unconfigured(): Promise<readonly StoredChannelSummary[]> {
     return Promise.resolve(this.#unconfigured);
   }

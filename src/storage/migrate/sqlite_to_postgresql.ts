@@ -62,6 +62,10 @@ import {
   failureInMigration,
   refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
+import { hasProgressColumn } from "../sqlite/workers/schema/progress_column.ts";
+import { addingProgressColumn } from "../postgresql/schema/progress_column.ts";
+import { PROGRESS_COLUMN } from "../database/columns/progress_column.ts";
+import { GARBLED_PROGRESS } from "../sessions/progress_text.ts";
 
 const ROWS_A_STATEMENT = 4_000;
 const BYTES_A_STATEMENT = 4 * 1024 * 1024;
@@ -73,6 +77,10 @@ const DERIVED: Readonly<Record<string, string>> = {
   entries: "0",
   generation: "0",
 };
+
+/** PostgreSQL would refuse some garbled values. They stay garbled, so that the next start tells of them. */
+const STORABLE_PROGRESS = `iif(typeof(filter_progress) NOT IN ('text', 'null')
+  OR instr(filter_progress, char(0)), '${GARBLED_PROGRESS}', filter_progress)`;
 
 const COUNT: Statement[] = [
   ["UPDATE channels SET entries = (SELECT count(*) FROM latest_values WHERE channel = name) WHERE kind = 'latest'"],
@@ -206,6 +214,7 @@ class PostgresqlImport {
     const { file, server } = this;
     demandCounters(file);
     await rowsOf(server, "BEGIN");
+    if (hasProgressColumn(file)) await server.run(await addingProgressColumn(server));
     for (const table of Object.keys(TABLES).filter((table) => hasTable(file, table))) {
       await this.#copy(table);
     }
@@ -290,8 +299,10 @@ class PostgresqlImport {
   async #copy(table: string, by: readonly string[] = []): Promise<void> {
     const types = await columnTypes(this.server, table);
     const own = Object.hasOwn(TABLES, table);
+    if (own && !hasProgressColumn(this.file)) types.delete(PROGRESS_COLUMN);
     const sources = [...types].map(([column, type]) => {
       const name = quoted(column);
+      if (own && column === PROGRESS_COLUMN) return STORABLE_PROGRESS;
       if (own) return DERIVED[column] ?? name;
       // Numeric columns in the oldest format can contain text. Copy such values as NULL.
       return /text|json/.test(type) ? name : `iif(typeof(${name}) = 'text', NULL, ${name})`;

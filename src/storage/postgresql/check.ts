@@ -37,6 +37,8 @@ import { hasTables, storedVersion, TABLE_OF_KIND } from "./schema/schema.ts";
 import { piecesOf, type ResultRow, rowsOf, type Runner } from "./client/statement.ts";
 import { ingestTablesIn } from "./tables/schema.ts";
 import { REFUSE_UNFINISHED } from "./schema/unfinished.ts";
+import { reportProgressFaults } from "../damage/check/filter_progress.ts";
+import { repairsOf, STORED_PROGRESS } from "../database/start/progress_repairs.ts";
 
 const PIECE = 5_000;
 const NOTES_A_PIECE = 256;
@@ -205,8 +207,17 @@ async function check(runner: Runner, report: CheckReport): Promise<CheckedCounts
   }
   await checkSharedPayloads(runner, tampered, report);
   await checkNotes(runner, report);
+  await checkProgress(runner, report);
   const names = channels.map(([name]) => String(name));
   return { channels: countChannels(names), entries, sessions: await count("sessions") };
+}
+
+async function checkProgress(runner: Runner, report: CheckReport): Promise<void> {
+  const repairs = [];
+  for await (const rows of piecesOf(runner, NOTES_A_PIECE, STORED_PROGRESS)) {
+    repairs.push(...rows.flatMap(repairsOf));
+  }
+  reportProgressFaults(repairs, report);
 }
 
 async function checkNotes(runner: Runner, report: CheckReport): Promise<void> {

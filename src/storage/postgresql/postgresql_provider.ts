@@ -36,6 +36,7 @@ import { openTables } from "./tables/opening.ts";
 import { TableWrites } from "./tables/writes.ts";
 import { HAS_STANDBY, PostgresqlTransactions } from "./client/transactions.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
+import { ProgressColumn } from "./schema/progress_column.ts";
 
 /**
  * The most publishes (`entries`) and the most other writes (`writes`) that are batched into one
@@ -199,6 +200,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     );
     const found = await openStores(transactions, specs).finally(() => timeout.cancel());
     this.foundUnclaimed(found.unclaimed);
+    this.repairedProgress(found.repairedProgress);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
     applyCounters(states, found.counters);
     const { maintenances, used, bytesOnDisk } = await openTables(
@@ -222,6 +224,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       segments,
       ages,
       tables,
+      progressColumn: new ProgressColumn(found.hasProgress, transactions, options),
       maxBytes,
       reserveBytes,
     }, used);
@@ -281,6 +284,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     return this.#betweenBatches(async () => {
       const found = await openStores(transactions, specs);
       segments.addStores(found.unsealed);
+      this.repairedProgress(found.repairedProgress);
       return found;
     });
   }

@@ -13,6 +13,8 @@ import type { FilterProgress } from "./filter_progress.ts";
 
 /** This reads as an empty value beside any position. */
 export const EMPTY_PROGRESS = "";
+/** A copy has this for a garbled value, whose type or bytes a database might refuse. */
+export const GARBLED_PROGRESS = "garbled";
 
 const STAMP_MODULUS = 97n;
 const HEAD = /^((-?\d{1,20}):\S+) (\w+) /;
@@ -30,10 +32,20 @@ type PackedProgress = [
 ];
 
 export function progressText(position: Position): string | null {
-  if (position.filterProgress === undefined) return null;
+  const json = progressJson(position);
+  return json === undefined ? null : `${stampOf(position.lastSeen)} ${checksumOf(json)} ${json}`;
+}
+
+/** A snapshot stores only this part, since its file has a checksum and is always written whole. */
+export function progressJson(position: Position): string | undefined {
+  if (position.filterProgress === undefined) return undefined;
   const packed = pack(position, position.filterProgress);
-  const json = JSON.stringify(packed.slice(0, packed.findLastIndex((it) => it !== undefined) + 1));
-  return `${stampOf(position.lastSeen)} ${checksumOf(json)} ${json}`;
+  return JSON.stringify(packed.slice(0, packed.findLastIndex((it) => it !== undefined) + 1));
+}
+
+/** @throws SyntaxError or TypeError if `progressJson` did not write the text */
+export function parseProgress(json: string): FilterProgress {
+  return unpack(JSON.parse(json));
 }
 
 /** Adds a stored value to its position. One that is garbled or stale reads as empty. */
@@ -50,8 +62,14 @@ export function isGarbledProgress(text: unknown): boolean {
   return text !== null && text !== EMPTY_PROGRESS && soundParts(text) === undefined;
 }
 
-/** Returns SQL for the stamp of `time`, for both databases. */
-export function stampSql(time: string): string {
+/** Returns SQL for `text` with its stamp moved from one time to another. A stale text stays stale. */
+export function restampedProgressSql(text: string, from: string, to: string): string {
+  const length = `length(${stampSql(from)})`;
+  return `CASE WHEN substr(${text}, 1, ${length}) = ${stampSql(from)}
+    THEN ${stampSql(to)} || substr(${text}, ${length} + 1) ELSE ${text} END`;
+}
+
+function stampSql(time: string): string {
   return `((${time}) || ':' || ((${time}) % ${STAMP_MODULUS}))`;
 }
 

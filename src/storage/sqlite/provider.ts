@@ -249,11 +249,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         available,
       });
       this.#sayBound(opened);
-      if (opened.restoredPositions > 0) {
-        this.garbled.warning.add(
-          "a reader is back at its last sound position, and may get messages twice",
-        );
-      }
+      if (opened.restoredPositions > 0) this.foundGarbledPosition();
+      this.repairedProgress(opened.repairedProgress);
       warnOfPlace(filePath, name, this.options.log);
       this.foundUnclaimed(opened.unclaimed);
     } catch (error) {

@@ -3,7 +3,7 @@ import { type Position, type Provider, sessionReader } from "../../../src/storag
 import { appended, message, type Subject, submit } from "./subject.ts";
 
 /** Ten records: positions do not lead. */
-async function fill(provider: Provider): Promise<void> {
+export async function fill(provider: Provider): Promise<void> {
   for (const log of ["events", "audit"]) {
     for (let i = 0; i < 10; i++) {
       await submit(provider, [appended(provider.append(log), message("t", "x"))]);
@@ -27,6 +27,15 @@ export const PROGRESS = {
   acknowledged: [5, 9],
   reached: 11,
 } as const;
+
+export const PROGRESS_UP_TO_9 = {
+  beginnings: PROGRESS.beginnings,
+  starts: [["a/+/é", 9]],
+  passed: [PROGRESS.passed[0], { ...PROGRESS.passed[1], ranges: [[3, 5], [8, 9]] }],
+  unacknowledged: [2],
+  acknowledged: [5],
+  reached: 9,
+};
 
 export function positionsScript(subject: Subject): void {
   const { name } = subject;
@@ -63,7 +72,22 @@ export function positionsScript(subject: Subject): void {
     ) {
       await store().savePosition(position, "connected");
       assert.deepEqual(await store().position(position.reader), position);
+      await opened.restart();
+      assert.deepEqual(await store().position(position.reader), position);
     }
+  });
+
+  Deno.test(`${name}: a start cuts the progress of filters off at the end of the log, for good`, async () => {
+    await using opened = await subject.open();
+    const store = () => opened.provider.append("events");
+    for (let i = 0; i < 8; i++) {
+      await submit(opened.provider, [appended(store(), message("t", "x"))]);
+    }
+    await store().savePosition({ ...at("mqtt:a", 2), filterProgress: PROGRESS }, "connected");
+    await opened.restart();
+    await fill(opened.provider);
+    await opened.restart();
+    assert.deepEqual((await store().position("mqtt:a"))!.filterProgress, PROGRESS_UP_TO_9);
   });
 
   Deno.test(`${name}: D9.21 what is acknowledged beyond a position is stored and replaced with it`, async () => {

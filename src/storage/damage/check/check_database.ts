@@ -25,6 +25,8 @@ import { checkSessionRows } from "./session_rows.ts";
 import { rangesEnd, readRanges } from "../../sessions/acknowledged_ranges.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../../sqlite/errors/damage.ts";
 import { checkChecksums } from "./checksums.ts";
+import { reportProgressFaults } from "./filter_progress.ts";
+import { neededProgressRepairs } from "../../sqlite/workers/bookkeeping/progress_repairs.ts";
 
 const SQLITE_NOTADB = 26;
 const MOST_PAGE_FAULTS = 20;
@@ -95,6 +97,7 @@ class DatabaseCheck {
     }
     const hasFailed = checksums && checkChecksums(this.database, this.report);
     this.#checkDeadLetters(channels);
+    reportProgressFaults(neededProgressRepairs(this.database), this.report);
     checkNoteRows(this.database, this.report);
     checkAmqpTables(this.database, this.report);
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);

@@ -3,7 +3,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { garbledKind, SELECT_NOTES } from "../../notes/catalogue.ts";
 import type { StoredValueText } from "../../notes/kind.ts";
 import { checkedRows } from "./each_row.ts";
-import { CheckFindings, type CheckReport } from "./report.ts";
+import { CheckFindings, type CheckReport, survivableOf } from "./report.ts";
 
 export class NoteCheck {
   readonly #refused: CheckFindings;
@@ -11,9 +11,7 @@ export class NoteCheck {
 
   constructor(report: CheckReport, about = "the database") {
     this.#refused = new CheckFindings(report, about);
-    const finding = (sentence: string) =>
-      report.survivable ? report.survivable(sentence) : report.finding(sentence);
-    this.#passed = new CheckFindings({ finding }, about);
+    this.#passed = new CheckFindings(survivableOf(report), about);
   }
 
   see(store: string, value: StoredValueText): void {

@@ -16,6 +16,13 @@ export interface CheckReport {
   progress(text: string): void;
 }
 
+export function survivableOf(report: CheckReport): Pick<CheckReport, "finding"> {
+  return {
+    finding: (sentence) =>
+      report.survivable ? report.survivable(sentence) : report.finding(sentence),
+  };
+}
+
 /** The broker's own stores have names that begin with `$`. */
 export function countChannels(names: readonly string[]): number {
   return names.filter((name) => !name.startsWith("$")).length;

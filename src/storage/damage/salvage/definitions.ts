@@ -22,6 +22,10 @@ import { RangeReader, type RangeSource } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
 import { addChecksumColumns, GUARDED_TABLES } from "../../sqlite/checksums/columns.ts";
 import { FailedReads, isUnreadable } from "./failed_reads.ts";
+import {
+  addProgressColumn,
+  matchProgressColumn,
+} from "../../sqlite/workers/schema/progress_column.ts";
 
 const AMQP_TABLE = /^(amqp_(exchange|queue|bind|msg)$|saguin_amqp_)/;
 
@@ -54,6 +58,10 @@ export class SalvagedSchema {
       runSteps(target, AMQP_TABLES.steps, 1, undefined);
     }
     addChecksumColumns(target, GUARDED_TABLES);
+    const positions = objects.find(({ name }) => name === "positions")?.sql;
+    if (positions) matchProgressColumn(target, positions);
+    // Rows that have lost their definition may have the column.
+    else addProgressColumn(target);
     const own = objectsOf({ database: target, failedReads: new FailedReads() }).objects;
     this.ownTables = new Set(own.map(({ table }) => table));
     this.whole = whole;

@@ -12,6 +12,8 @@ import { cached } from "../../sqlite/workers/connection/statements.ts";
 import { type RowCells } from "./key_ranges.ts";
 import { RowTest } from "./sound_rows.ts";
 import type { Salvaging } from "./table_copy.ts";
+import { PROGRESS_COLUMN } from "../../database/columns/progress_column.ts";
+import { GARBLED_PROGRESS, isGarbledProgress } from "../../sessions/progress_text.ts";
 
 /** SQLite's codes for a failed expression, a broken constraint and a rowid that is no integer. */
 const REFUSED = [SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH];
@@ -42,6 +44,8 @@ export class RowCopier {
   readonly #byKey: string;
   readonly #insert: StatementSync;
   readonly #test: RowTest;
+  /** The place of `filter_progress` in a row, or -1. */
+  readonly #progressAt: number;
 
   constructor(
     private readonly salvaging: Salvaging,
@@ -60,11 +64,16 @@ export class RowCopier {
         `VALUES (${columns.map(() => "?")})`,
     );
     this.#test = new RowTest(file, table, columns, isOwn, losses.notes);
+    this.#progressAt = isOwn ? columns.indexOf(PROGRESS_COLUMN) : -1;
   }
 
   /** Returns true if the row is sound and new. */
   copy(row: RowCells): boolean {
     this.salvaging.copied(roughBytes(row));
+    // A garbled value must not cost its position the row. It is repaired after the copy.
+    if (this.#progressAt >= 0 && isGarbledProgress(row[this.#progressAt])) {
+      row = row.with(this.#progressAt, GARBLED_PROGRESS);
+    }
     const rawTexts = row.some(hasReplacement) ? this.#rawTexts(row) : [];
     // The broker writes only UTF-8, but a table of the user's may hold any bytes as text.
     const hasGarbledText = rawTexts.some(({ bytes }) => this.#test.isBrokers || !bytes);

@@ -27,6 +27,8 @@ import { failedMessages } from "../../sqlite/checksums/tables.ts";
 import { FailureHasPassed } from "./failed_reads.ts";
 import { pauseThread } from "../files/second_read.ts";
 import { FileSystemFailure, UnreadableBlock } from "../files/blocks.ts";
+import { repairProgress } from "../../sqlite/workers/bookkeeping/progress_repairs.ts";
+import { readerInWords } from "../../sessions/readers.ts";
 
 /** A salvage begins again if a failed read turns out to have passed. */
 const MOST_TRIES = 3;
@@ -168,6 +170,12 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   }
   repairChannels(salvaging);
   removeOrphans(salvaging, tables);
+  for (const { reader, channel, fault } of repairProgress(target)) {
+    losses.notes.push(
+      `${readerInWords(reader)} may get records of channel ${channel} twice: ` +
+        `the progress of its filters ${fault}`,
+    );
+  }
   raiseSequences(salvaging);
   if (!whole || losses.touches("saguin_rollups")) setRollupsAside(salvaging, tables);
   const missing = target.prepare(`SELECT of, count(*) AS n FROM ${MISSING} GROUP BY of`).all();

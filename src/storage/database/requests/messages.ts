@@ -430,6 +430,8 @@ export interface OpenedContents {
   /** One list for each channel, by channel index. */
   readonly positions: readonly (readonly (readonly [reader: string, offset: Offset])[])[];
   readonly unclaimed: readonly Unclaimed[];
+  /** The number of positions whose `filterProgress` was garbled or past the end. */
+  readonly repairedProgress: number;
 }
 
 /** The sizes of the database file and its write-ahead log. Only some replies include them. */

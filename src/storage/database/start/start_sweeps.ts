@@ -109,8 +109,9 @@ export async function pullBackPositions(
         position,
         end,
       });
-      const { expiry, lastSeen } = (await store.position(reader))!;
-      await store.savePosition({ reader, offset: end, expiry, lastSeen }, "departed");
+      const { expiry, lastSeen, filterProgress } = (await store.position(reader))!;
+      const emptied = filterProgress && { filterProgress: {} };
+      await store.savePosition({ reader, offset: end, expiry, lastSeen, ...emptied }, "departed");
       pulledBack.push({ channel, reader, position, end });
     }
   }

@@ -36,6 +36,7 @@ import { ENTRIES_A_TURN, nextTurn } from "./scan_pause.ts";
 import type { DeletedRecords } from "../../notes/deleted_times.ts";
 import type { ByteCount } from "./byte_count.ts";
 import type { MemoryDeletedTimes } from "./deleted_times.ts";
+import { withProgressUpTo } from "../../sessions/progress_bounds.ts";
 
 const encoded = new ByteWriter();
 
@@ -436,7 +437,9 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
       this.#keep(record, bytes);
       this.count.adjust(bytes);
     }
-    for (const position of state.positions) this.#positions.set(position.reader, position);
+    for (const position of state.positions) {
+      this.#positions.set(position.reader, withProgressUpTo(position, state.next));
+    }
   }
 }
 

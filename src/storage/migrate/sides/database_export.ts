@@ -47,6 +47,9 @@ import {
 import { fieldsOfTable, fieldsToRead } from "../../database/columns/message_fields.ts";
 import { AFTER_MESSAGE, messageColumns } from "../../database/columns/message_sql.ts";
 import { columnsOfTable } from "../../sqlite/workers/schema/upgrade.ts";
+import { POSITIONS_WITH_PROGRESS } from "../../database/columns/progress_column.ts";
+import { withProgress } from "../../sessions/progress_text.ts";
+import { withProgressUpTo } from "../../sessions/progress_bounds.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -328,8 +331,8 @@ export class DatabaseExport implements StorageExport {
 
   #positions({ name, next }: SourceChannel): Position[] {
     const rows = this.#current.prepare(
-      "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen, beyond FROM positions " +
-        "WHERE channel = ? ORDER BY reader",
+      "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen, beyond, filter_progress " +
+        `FROM ${POSITIONS_WITH_PROGRESS} WHERE channel = ? ORDER BY reader`,
     ).all(name);
     return rows.map((row) => {
       const reader = row.reader as string;
@@ -337,13 +340,14 @@ export class DatabaseExport implements StorageExport {
       if (offset < 1 || offset > next) {
         throw new Error(`channel ${name} has the position of ${reader} at ${offset} of ${next}`);
       }
-      return {
+      const position = {
         reader,
         offset,
         expiry: u32(row.expiry as number, `expiry of ${reader} in channel ${name}`),
         lastSeen: BigInt(row.last_seen as string),
         ...readRanges(row.beyond),
       };
+      return withProgressUpTo(withProgress(position, row.filter_progress), next);
     });
   }
 

@@ -1,18 +1,11 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import type {
-  ChannelImage,
-  Position,
-  StorageImage,
-  StorageImport,
-  StoreKind,
-} from "../../contract.ts";
+import type { ChannelImage, StorageImage, StorageImport, StoreKind } from "../../contract.ts";
 import { type Message, type Offset, recordSize } from "../../record.ts";
 import { SessionWrites } from "../../sqlite/workers/writes/session_writes.ts";
 import { StoredChannels } from "../../sqlite/workers/writes/stored_channels.ts";
 import { atomically } from "../../sqlite/workers/schema/upgrade.ts";
 import type { DatabaseDraft } from "./database_draft.ts";
 import type { MigrationStamp } from "../steps/report.ts";
-import { rangesText } from "../../sessions/acknowledged_ranges.ts";
 import { insertWithChecksum } from "../../sqlite/checksums/tables.ts";
 import {
   columnNames,
@@ -20,6 +13,7 @@ import {
   messageCells,
   RECORD_FIELDS,
 } from "../../database/columns/message_fields.ts";
+import { PositionRows } from "../../sqlite/workers/writes/position_rows.ts";
 
 const RECORD = columnNames(RECORD_FIELDS).join(", ");
 const MESSAGE = columnNames(COMMON_FIELDS).join(", ");
@@ -57,7 +51,7 @@ class NewDatabase {
   #insertRecord: StatementSync;
   #insertValue: StatementSync;
   #insertJob: StatementSync;
-  #insertPosition: StatementSync;
+  #positions: PositionRows;
 
   constructor(private readonly database: DatabaseSync) {
     const insert = (table: string, columns: string, verb = "INSERT") => {
@@ -73,17 +67,9 @@ class NewDatabase {
       "queue_items",
       `channel, offset, attempts, first_delivered, last_delivered, ${MESSAGE}`,
     );
-    this.#insertPosition = insert(
-      "positions",
-      "channel, reader, offset, expiry, last_seen, beyond",
-      "REPLACE",
-    );
+    this.#positions = new PositionRows(database);
     this.#insertHold = insert("held_publishes", `channel, packet, held_at, ${MESSAGE}`);
-    this.#sessions = new SessionWrites(database, new StoredChannels(database), {
-      savePosition: (channel, position) => this.#putPosition(channel, position),
-      // An import never deletes a session.
-      dropPosition: () => false,
-    });
+    this.#sessions = new SessionWrites(database, new StoredChannels(database), this.#positions);
   }
 
   put(image: StorageImage): void {
@@ -107,7 +93,7 @@ class NewDatabase {
       const history = [name, offset, attempts, firstDelivered, lastDelivered];
       this.#insertJob.run(...history, ...messageCells(COMMON_FIELDS, message));
     }
-    for (const position of positions) this.#putPosition(name, position);
+    for (const position of positions) this.#positions.savePosition(name, position);
     for (const { clientId, packetId, heldAt, message } of holds) {
       this.#insertHold.run(
         name,
@@ -117,20 +103,6 @@ class NewDatabase {
       );
     }
     this.#insertChannel.run(name, kind, next, floor, bytes);
-  }
-
-  #putPosition(
-    channel: string,
-    { reader, offset, expiry, lastSeen, acknowledgedRanges }: Position,
-  ): void {
-    this.#insertPosition.run(
-      channel,
-      reader,
-      offset,
-      expiry,
-      lastSeen,
-      rangesText(acknowledgedRanges),
-    );
   }
 
   #putEntry(kind: StoreKind, channel: string, offset: Offset, message: Message): void {

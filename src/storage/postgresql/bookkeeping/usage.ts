@@ -119,6 +119,17 @@ export async function countUsage(
   ];
 }
 
+/** Returns the SQL that makes a table's trigger, if it has one, count a text column that is being added. */
+export async function countNewColumn(
+  runner: Runner,
+  table: string,
+  column: string,
+): Promise<Statement[]> {
+  const [[, columns, installed]] = await rowsOf(runner, `${COUNTERS} AND relname = $1`, table);
+  if (installed === null) return [];
+  return defineCounter(table, installed, [...columns, column]).map((text) => [text]);
+}
+
 function bytesOf(rows: string, texts: readonly string[]): string {
   const row = [ROW_BYTES, ...texts.map((text) => `coalesce(octet_length(${text}), 0)`)].join(" + ");
   return `(SELECT coalesce(sum(${row}), 0) FROM ${rows})`;

@@ -36,6 +36,7 @@ import type { ValueAges } from "./value_ages.ts";
 import { valueSets } from "./value_sets.ts";
 import { dueValues, matchingValues } from "./values.ts";
 import { readDeletedTimes } from "../bookkeeping/deleted_times.ts";
+import { WHOLE_POSITIONS, wholePositionOf } from "../../database/columns/progress_column.ts";
 
 const ROWS_PER_PAGE = 1024;
 
@@ -57,7 +58,7 @@ const SQL = {
   ),
   oldest:
     'SELECT timestamp FROM records WHERE channel = $1 AND "offset" >= $2 ORDER BY "offset" LIMIT 1',
-  position: `${POSITIONS} WHERE channel = $1 AND reader = $2`,
+  position: `${WHOLE_POSITIONS} WHERE channel = $1 AND reader = $2`,
   lowestPositions: `${POSITIONS} WHERE channel = $1 ORDER BY 2, 1 LIMIT $2`,
   tableNames: `SELECT relname::text FROM pg_class WHERE relnamespace = ${THIS_SCHEMA}`,
   sessionPositions: `${POSITIONS} WHERE (channel, reader) > ($1, $2) AND left(reader, 5) = 'mqtt:'
@@ -151,7 +152,7 @@ export class PostgresqlReads {
       case "oldest":
         return (await select(SQL.oldest, store.floor)).map(([time]) => BigInt(time))[0];
       case "position":
-        return (await select(SQL.position, read.reader)).map(positionOf)[0];
+        return (await select(SQL.position, read.reader)).map(wholePositionOf)[0];
       case "lowestPositions":
         return (await select(SQL.lowestPositions, Math.min(read.max, Number.MAX_SAFE_INTEGER))).map(
           positionOf,

@@ -4,16 +4,19 @@ import { columnsOf, Raised, type Statement, unnest } from "../client/statement.t
 import type { PostgresqlTransactions } from "../client/transactions.ts";
 import { REFUSE_UNFINISHED } from "./unfinished.ts";
 import { COUNTERS_SQL } from "../writes/writer.ts";
+import { FIND_PROGRESS_COLUMN } from "./progress_column.ts";
+import { repairsOf, STORED_PROGRESS } from "../../database/start/progress_repairs.ts";
 
 const GIVEN = `${unnest(1, ["text", "text"])} WITH ORDINALITY AS given (name, kind, place)`;
+const REPAIR = "UPDATE positions SET filter_progress = $3 WHERE channel = $1 AND reader = $2";
 
 /** The cost does not depend on how many messages are stored. */
 export async function openStores(
   transactions: PostgresqlTransactions,
   specs: readonly StoreSpec[],
-): Promise<OpenedContents & { readonly unsealed: number[] }> {
+): Promise<OpenedContents & { readonly unsealed: number[]; readonly hasProgress: boolean }> {
   const [names, kinds] = columnsOf(specs, "channel", "kind");
-  const [counters, positions, unsealed, unclaimed] = await transactions.send([
+  const [counters, positions, unsealed, unclaimed, column, progress] = await transactions.send([
     REFUSE_UNFINISHED,
     [
       `INSERT INTO channels SELECT name, kind FROM ${GIVEN} WHERE name NOT IN (SELECT name FROM channels)`,
@@ -35,13 +38,20 @@ export async function openStores(
       WHERE name <> ALL($1) ORDER BY name`,
       names,
     ],
+    FIND_PROGRESS_COLUMN,
+    [`${STORED_PROGRESS} AND channel = ANY($1)`, names],
   ]);
+  const repairs = progress.flatMap(repairsOf)
+    .map(({ channel, reader, text }): Statement => [REPAIR, channel, reader, text]);
+  if (repairs.length > 0) await transactions.send(repairs, []);
   const byChannel = Map.groupBy(positions, (row) => row[2]);
   return {
     counters: counters.flat(),
     positions: names.map((name) =>
       (byChannel.get(name) ?? []).map(([reader, offset]) => [reader, offset])
     ),
+    repairedProgress: repairs.length,
+    hasProgress: column.length > 0,
     unsealed: unsealed.flat(),
     unclaimed: unclaimed.map(([name, kind, entries]) => ({ name, kind, entries })),
   };

@@ -17,6 +17,7 @@ import type { Write } from "../../database/requests/messages.ts";
 import { optionsOf, willText } from "../../database/columns/session_text.ts";
 import { columnsOf, demand, keyed, Raised, type Statement, unnest } from "../client/statement.ts";
 import { forAny } from "./plan.ts";
+import { progressText } from "../../sessions/progress_text.ts";
 
 type PostgresqlSessionWrite = Extract<
   Write,
@@ -29,6 +30,10 @@ const savePositionFrom = (source: string) =>
 
 const SQL = {
   savePosition: savePositionFrom("VALUES ($1, $2, $3, $4, $5, $6)"),
+  saveWithProgress:
+    `INSERT INTO positions (channel, reader, "offset", last_seen, beyond, expiry, filter_progress)
+    VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (channel, reader)
+    DO UPDATE SET "offset" = $3, last_seen = $4, beyond = $5, expiry = $6, filter_progress = $7`,
   saveCursor: savePositionFrom(
     "VALUES ($1, $2, $3, $4, $5, (SELECT expiry FROM sessions WHERE client = $6))",
   ),
@@ -79,19 +84,13 @@ const SQL = {
     `(SELECT count(*) FROM session_inflight WHERE client = $1) <= (SELECT "window" FROM sessions WHERE client = $1)`,
 };
 
-export function savePosition(
-  channel: string,
-  { reader, offset, lastSeen, acknowledgedRanges, expiry }: Position,
-): Statement {
-  return [
-    SQL.savePosition,
-    channel,
-    reader,
-    offset,
-    lastSeen,
-    rangesText(acknowledgedRanges),
-    expiry,
-  ];
+/** @param hasProgress true to write the column `filter_progress` too */
+export function savePosition(channel: string, position: Position, hasProgress = false): Statement {
+  const { reader, offset, lastSeen, acknowledgedRanges, expiry } = position;
+  const values = [channel, reader, offset, lastSeen, rangesText(acknowledgedRanges), expiry];
+  return hasProgress
+    ? [SQL.saveWithProgress, ...values, progressText(position)]
+    : [SQL.savePosition, ...values];
 }
 
 export function dropPosition(channel: string, reader: string): Statement {

@@ -18,6 +18,7 @@ import {
   HAS_PREFETCH,
   IN_FLIGHT_STATES,
   type ManifestEntry,
+  PROGRESS_FORMAT,
   SnapshotFault,
   STORE_KINDS,
 } from "./format.ts";
@@ -25,6 +26,7 @@ import { rangesField } from "../../sessions/acknowledged_ranges.ts";
 import { readOrigin } from "../../sessions/in_flight.ts";
 import { parseLogin } from "../../sessions/login_text.ts";
 import { groupStartPositions } from "../../sessions/readers.ts";
+import { parseProgress } from "../../sessions/progress_text.ts";
 
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
@@ -109,7 +111,17 @@ export function decodePosition(from: ByteReader): Position {
     expiry: from.u32(),
     lastSeen: from.time(),
     ...rangesField(from.format >= 22 ? from.list(8, () => from.offset()) : undefined),
+    ...from.format >= PROGRESS_FORMAT && from.optional(() => ({ filterProgress: progress(from) })),
   };
+}
+
+function progress(from: ByteReader): Position["filterProgress"] {
+  const json = from.text();
+  try {
+    return parseProgress(json);
+  } catch (cause) {
+    throw new SnapshotFault("is damaged: the progress of a reader's filters is garbled", { cause });
+  }
 }
 
 export function decodeHold(from: ByteReader): Hold {

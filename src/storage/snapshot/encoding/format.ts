@@ -4,7 +4,7 @@ import type { Nanoseconds } from "../../../platform/time/clock.ts";
 export const MAGIC = new TextEncoder().encode("SAGUSNAP");
 
 /**
- * The broker reads these versions, and writes the last. The decoders check a file's version where
+ * The broker reads these versions. The decoders check a file's version where
  * the formats differ. A file in an older format is not changed at startup, but rewritten at the
  * next shutdown.
  */
@@ -12,8 +12,11 @@ export const FORMATS: readonly number[] = [
   21, // The oldest supported format.
   22, // Adds acknowledged ranges to positions, and logins to sessions.
   23, // The broadcast log may hold payloads that sessions share. Subscriptions may have a prefetch.
+  24, // Adds the progress of filters to positions.
 ];
-export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
+/** A file is written in this format, which release 0.7.0 reads, unless it needs the next. */
+export const FORMAT_VERSION = 23;
+export const PROGRESS_FORMAT = 24;
 
 /** If this bit is set in a subscription's QoS byte, the next field is the prefetch count. */
 export const HAS_PREFETCH = 4;

@@ -11,6 +11,7 @@ import {
   type EncodedChannel,
   encodeManifest,
   encodeSessions,
+  formatOfChannels,
 } from "../encoding/encode.ts";
 import { headerBytes } from "../encoding/file_header.ts";
 import {
@@ -70,7 +71,8 @@ export class SnapshotWriter {
   }
 
   channels(file: string, channels: readonly EncodedChannel[]): Promise<void> {
-    return this.#write(file, FileKind.Channels, (out) => encodeChannels(out, channels));
+    const encode = (out: ByteWriter) => encodeChannels(out, channels);
+    return this.#write(file, FileKind.Channels, encode, formatOfChannels(channels));
   }
 
   /** Save the broadcast log first, because a start fails if it finds the sessions without it. */
@@ -79,8 +81,13 @@ export class SnapshotWriter {
     return this.#write(SESSIONS_FILE, FileKind.Sessions, encode);
   }
 
-  #write(file: string, kind: FileKind, encode: (out: ByteWriter) => Generator<void>) {
-    return writeFile(this.directory, this.#names, file, kind, this.stamp, encode);
+  #write(
+    file: string,
+    kind: FileKind,
+    encode: (out: ByteWriter) => Generator<void>,
+    format?: number,
+  ) {
+    return writeFile(this.directory, this.#names, file, kind, this.stamp, encode, format);
   }
 }
 
@@ -149,6 +156,7 @@ async function writeFile(
   kind: FileKind,
   { writtenAt, revision }: Stamp,
   encode: (out: ByteWriter) => Generator<void>,
+  format: number | undefined,
 ): Promise<void> {
   const temporary = temporaryFile(file);
   const created = await directory.create(temporary);
@@ -169,7 +177,7 @@ async function writeFile(
         checksum = crc32c(piece, checksum);
         writing = heard(created.write(piece));
       };
-      out.raw(headerBytes({ kind, writer: revision, writtenAt }));
+      out.raw(headerBytes({ kind, writer: revision, writtenAt }, format));
       for (const _ of encode(out)) await flush();
       await flush();
       out.u32(checksum);

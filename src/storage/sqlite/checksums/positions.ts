@@ -6,15 +6,15 @@
 import type { DatabaseSync } from "node:sqlite";
 import type { Offset } from "../../record.ts";
 import { textChecksum } from "../../hashes/fnv.ts";
+import { EMPTY_PROGRESS } from "../../sessions/progress_text.ts";
+import { hasProgressColumn } from "../workers/schema/progress_column.ts";
 
 const HALF = 2 ** 23;
 
 const IS_GARBLED = "saguin_is_garbled(offset, offset_copy, last_seen, beyond, checksum)";
 
 /** A position beyond the end of its log is left to the start's pull-back, which raises a problem. */
-const RESTORE =
-  `UPDATE positions SET offset = min(offset, offset_copy), beyond = NULL, checksum = NULL
-  WHERE (offset > offset_copy OR beyond IS NOT NULL)
+const TO_RESTORE = `(offset > offset_copy OR beyond IS NOT NULL)
     AND offset <= (SELECT next FROM channels WHERE name = channel)
     AND ${IS_GARBLED}`;
 
@@ -32,7 +32,12 @@ export function positionChecksum(
  */
 export function restorePositions(database: DatabaseSync): number {
   defineGarbledTest(database);
-  return Number(database.prepare(RESTORE).run().changes);
+  const changes = ["offset = min(offset, offset_copy)", "beyond = NULL", "checksum = NULL"];
+  if (hasProgressColumn(database)) {
+    changes.push(`filter_progress = iif(filter_progress IS NULL, NULL, '${EMPTY_PROGRESS}')`);
+  }
+  const restore = database.prepare(`UPDATE positions SET ${changes} WHERE ${TO_RESTORE}`);
+  return Number(restore.run().changes);
 }
 
 /** Returns the positions in a log as `restorePositions` would leave them. */

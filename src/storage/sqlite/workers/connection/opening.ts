@@ -26,6 +26,7 @@ import { demandCounters } from "../bookkeeping/counters.ts";
 import { cutLog, refuseEmptied } from "../../../damage/files/log_file.ts";
 import { restorePositions } from "../../checksums/positions.ts";
 import { addChecksumColumns } from "../../checksums/columns.ts";
+import { repairProgress } from "../bookkeeping/progress_repairs.ts";
 
 const SEGMENTS_A_TRANSACTION = 64;
 /**
@@ -71,6 +72,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
       freePages: Number(pragma(database, "freelist_count").freelist_count),
       ceiling,
       restoredPositions,
+      repairedProgress: unlessDamaged(() => repairProgress(database!).length, () => 0),
     };
     return { database, channels, opened };
   } catch (error) {

@@ -21,6 +21,7 @@ import {
 } from "../schema/schema.ts";
 import { cached } from "./statements.ts";
 import { openPart } from "../schema/upgrade.ts";
+import { matchProgressColumn } from "../schema/progress_column.ts";
 
 /** This holds some thousand values, jobs or sessions, and an SD card reads it within a second. */
 const SMALL_TABLE_BYTES = 1024 * 1024;
@@ -61,8 +62,9 @@ export function checkAtStart(database: DatabaseSync): void {
 }
 
 function* findings(database: DatabaseSync): Generator<string> {
-  const own = ownDefinitions();
-  for (const [name, sql] of unlessFailing(() => definitionsIn(database)) ?? []) {
+  const stored = unlessFailing(() => definitionsIn(database));
+  const own = ownDefinitions(stored?.get("positions"));
+  for (const [name, sql] of stored ?? []) {
     if (isGarbledDefinition(sql, own.get(name))) yield `the definition of ${name} is garbled`;
   }
   const tables = [...own].filter(([, sql]) => sql.startsWith("CREATE TABLE")).map(([name]) => name);
@@ -88,11 +90,12 @@ function definitionsIn(database: DatabaseSync): Map<string, string> {
   return new Map(rows.map(({ name, sql }) => [`${name}`, `${sql}`]));
 }
 
-function ownDefinitions(): Map<string, string> {
+function ownDefinitions(storedPositions: string | undefined): Map<string, string> {
   using database = new DatabaseSync(":memory:");
   createSchema(database, "", 0n);
   openPart(database, AMQP_TABLES);
   addChecksumColumns(database, GUARDED_TABLES);
+  matchProgressColumn(database, storedPositions);
   return definitionsIn(database);
 }
 

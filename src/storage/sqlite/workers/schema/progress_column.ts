@@ -6,6 +6,8 @@ import type { DatabaseSync } from "node:sqlite";
 import { PROGRESS_COLUMN } from "../../../database/columns/progress_column.ts";
 import { rewriteTables, withLastColumns } from "../../tables/appended_columns.ts";
 import { cached } from "../connection/statements.ts";
+import { tableSql } from "../../tables/index_list.ts";
+import { isGarbledDefinition } from "./schema.ts";
 
 export function hasProgressColumn(database: DatabaseSync): boolean {
   const select = "SELECT 1 FROM pragma_table_info('positions') WHERE name = ?";
@@ -15,12 +17,22 @@ export function hasProgressColumn(database: DatabaseSync): boolean {
 /** Adds the column if it is missing, in the caller's transaction. */
 export function addProgressColumn(database: DatabaseSync): void {
   if (hasProgressColumn(database)) return;
-  const select = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = 'positions'";
-  const sql = withProgressColumn(cached(database, select).get()!.sql as string);
-  rewriteTables(database, [{ table: "positions", sql }]);
+  rewriteTables(database, [{ table: "positions", sql: widenedDefinition(database) }]);
 }
 
-/** `sql` is the table's CREATE statement. */
-export function withProgressColumn(sql: string): string {
-  return withLastColumns(sql, [`${PROGRESS_COLUMN} TEXT`]);
+/**
+ * Gives a new database the column if another file has it.
+ * @param stored that file's CREATE statement, in which even the column's name may be garbled
+ */
+export function matchProgressColumn(database: DatabaseSync, stored: string | undefined): void {
+  if (stored === undefined) return;
+  if (
+    stored.includes(PROGRESS_COLUMN) || isGarbledDefinition(stored, widenedDefinition(database))
+  ) {
+    addProgressColumn(database);
+  }
+}
+
+function widenedDefinition(database: DatabaseSync): string {
+  return withLastColumns(tableSql(database, "positions"), [`${PROGRESS_COLUMN} TEXT`]);
 }
