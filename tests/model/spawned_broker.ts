@@ -73,7 +73,7 @@ export class SpawnedBroker implements TestBroker {
   #sockets = new Set<Socket>();
   #movedAt = 0;
 
-  private constructor(private readonly broker: BrokerProcess) {}
+  private constructor(readonly broker: BrokerProcess) {}
 
   static async open(storage: StorageKind, config: BrokerOptions): Promise<SpawnedBroker> {
     const broker = await BrokerProcess.start((place) =>
