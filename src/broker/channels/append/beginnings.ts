@@ -13,7 +13,7 @@ export const AT_THE_END: Offset = Infinity;
 /** A session that unsubscribes from everything begins again, perhaps before its first time is over. */
 const MOST_BEGINNINGS = 4;
 
-interface Beginning {
+interface TimedBeginning {
   offset: Offset;
   /** Set once the time has been given again. */
   endsAt?: number | undefined;
@@ -26,7 +26,7 @@ interface Beginning {
  * that time, the next one gets the whole time again, once.
  */
 export class Beginnings {
-  #all: Beginning[] = [];
+  #all: TimedBeginning[] = [];
 
   constructor(
     private readonly context: Pick<Context, "clock" | "timers">,
@@ -34,7 +34,7 @@ export class Beginnings {
     stored: readonly StoredBeginning[] = [],
   ) {
     for (const { offset, endsAt } of stored) {
-      const beginning: Beginning = { offset, endsAt };
+      const beginning: TimedBeginning = { offset, endsAt };
       if (endsAt !== undefined) {
         const leftMs = endsAt - this.#wallMs();
         // More than the whole time is left only if the clock was set back.
@@ -87,7 +87,7 @@ export class Beginnings {
     }
   }
 
-  #endAfter(beginning: Beginning, delayMs: number): void {
+  #endAfter(beginning: TimedBeginning, delayMs: number): void {
     beginning.timer = this.context.timers.after(delayMs, () => {
       this.#all = this.#all.filter((each) => each !== beginning);
       this.owner.beginningsChanged();

@@ -17,15 +17,15 @@ const FILTER_OBJECT_BYTES = 128;
 /** More filters than these get an index. */
 const SCANNED_FILTERS = 16;
 
-type Topics = Omit<PassedRecords, "ranges">;
+type FilterTopics = Omit<PassedRecords, "ranges">;
 
-interface PassedTopics extends Topics {
+interface PassedTopics extends FilterTopics {
   ranges: OffsetRanges;
 }
 
-export const EVERY_TOPIC: Topics = { filter: "" };
+export const EVERY_TOPIC: FilterTopics = { filter: "" };
 
-export function keyOf({ filter, partitions }: Topics): string {
+export function keyOf({ filter, partitions }: FilterTopics): string {
   return partitions === undefined ? filter : `${filter}\0${partitions.count} ${partitions.indices}`;
 }
 
@@ -76,7 +76,7 @@ export class FilterHistory {
     this.end = Math.max(this.end, offset);
   }
 
-  notePassed({ filter, partitions }: Topics, ranges: OffsetRanges): void {
+  notePassed({ filter, partitions }: FilterTopics, ranges: OffsetRanges): void {
     const key = keyOf({ filter, partitions });
     const known = this.#passed.get(key);
     ranges = unite(known?.ranges ?? [], ranges).slice(0, MOST_STRETCHES);
@@ -92,7 +92,7 @@ export class FilterHistory {
   }
 
   /** Returns the first offset from `offset` on that was not noted as passed for just these topics. */
-  afterPassed(topics: Topics, offset: Offset): Offset {
+  afterPassed(topics: FilterTopics, offset: Offset): Offset {
     for (const [from, to] of this.#passed.get(keyOf(topics))?.ranges ?? []) {
       if (from <= offset && offset < to) return to;
     }
