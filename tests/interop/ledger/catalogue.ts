@@ -15,6 +15,7 @@ import { acl } from "./features/acl.ts";
 import { amqp } from "./features/amqp.ts";
 import { append } from "./features/append.ts";
 import { bridge } from "./features/bridge.ts";
+import { defaults } from "./features/defaults.ts";
 import { gateway } from "./features/gateway.ts";
 import { groups } from "./features/groups.ts";
 import { eventStreams } from "./features/event_streams.ts";
@@ -64,9 +65,10 @@ const LAST_FAULT_CHANCE = 0.3;
 const GATEWAY_CHANCE = 0.4;
 const WAITING_CHANCE = 0.7;
 const STORE_AFTER_CHANCE = 0.5;
+const DEFAULTS_CHANCE = 0.5;
 const HTTP_CHANCE = 0.9;
 
-/** @param withHttp false for an executable that has no HTTP features, waiting rows or `store_after` */
+/** @param withHttp false for an executable that has no HTTP features, waiting rows, `store_after` or `defaults` */
 export function planOf(seed: number, withHttp = true): Plan {
   const drawn = drawPlan(seed, FEATURES, FAULTS);
   const hasHttp = withHttp && randomFor(seed, "http").chance(HTTP_CHANCE);
@@ -80,6 +82,7 @@ export function planOf(seed: number, withHttp = true): Plan {
   if (withHttp && randomFor(seed, storeAfter.name).chance(STORE_AFTER_CHANCE)) {
     added.push(storeAfter);
   }
+  if (withHttp && randomFor(seed, defaults.name).chance(DEFAULTS_CHANCE)) added.push(defaults);
   const plan = { ...drawn, features: [...drawn.features, ...added] };
   // Only PostgreSQL has a lease and only SQLite a file, so their faults come last, by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);

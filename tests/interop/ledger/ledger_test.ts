@@ -3,12 +3,13 @@
  *
  * SAGUIN_SEED repeats runs (one seed, or several with commas). SAGUIN_LEDGER_MINUTES runs fresh seeds
  * for so long, and a campaign does that for twenty minutes. SAGUIN_LEDGER_HTTP=no leaves out the HTTP
- * features, waiting rows and `store_after`, which a release may not have.
+ * features, waiting rows, `store_after` and `defaults`, which a release may not have.
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { serverOfFile } from "../postgresql/support/server.ts";
 import { allHttpMeetings, allPairs, httpMeetingsOf, pairsOf } from "./coverage.ts";
+import { defaults } from "./features/defaults.ts";
 import { gateway } from "./features/gateway.ts";
 import { describePlan } from "./plan.ts";
 import { play } from "./play.ts";
@@ -80,6 +81,16 @@ Deno.test("the fixed seeds bring store_after under dense traffic to restarts and
     `store_after and ${name}`
   );
   assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
+});
+
+Deno.test("the fixed seeds meet restarts and a full store both with and without the line defaults", () => {
+  const wanted = ["kill", "stop", "migration", "snapshots", "full disk", "max_bytes"];
+  for (const hasLine of [true, false]) {
+    const met = SEEDS.map((seed) => planOf(seed))
+      .filter(({ features }) => features.includes(defaults) === hasLine)
+      .flatMap(({ faults }) => faults.map(({ name }) => name));
+    assert.deepEqual(wanted.filter((name) => !met.includes(name)), [], "add a seed that has these");
+  }
 });
 
 const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));

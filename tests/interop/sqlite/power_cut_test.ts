@@ -7,11 +7,13 @@ import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { openDatabase } from "../../support/database.ts";
+import { type Defaults, defaultsOf } from "../../support/defaults.ts";
 import { seeded } from "../../support/random.ts";
 import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { afterEachWay, withEverybody } from "../ledger/faults/each_way.ts";
 import { checkEndsOnNewest, commandAfterBacklog } from "../ledger/faults/newest.ts";
+import { defaults as defaultsLine } from "../ledger/features/defaults.ts";
 import { ordinaryDay } from "../ledger/features/ordinary_day.ts";
 import { storeAfter } from "../ledger/features/store_after.ts";
 import type { Fault } from "../ledger/plan.ts";
@@ -57,10 +59,16 @@ async function delivered(port: number): Promise<number[][]> {
   return numbers;
 }
 
-async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: number) {
+async function cut(
+  acknowledge: "committed" | "synced",
+  folder: string,
+  loadMs: number,
+  defaults: Defaults,
+) {
   const start = (database: string) =>
     BrokerProcess.start((place) =>
       configurationText({ ...place, database }, {
+        defaults,
         acknowledge,
         channels: "log: {type: append}",
         ingest: 'routes: [{filter: "+/reading", table: readings, qos0_commit_interval: 1m}]',
@@ -107,13 +115,19 @@ async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: 
 }
 
 /** Cuts the power while QoS 0 rows and a retained value wait, and no acknowledgement asks for a flush. */
-async function cutWaitingRows(acknowledge: "committed" | "synced", folder: string, loadMs: number) {
+async function cutWaitingRows(
+  acknowledge: "committed" | "synced",
+  folder: string,
+  loadMs: number,
+  defaults: Defaults,
+) {
   const ingest = "routes: [{filter: plain/#, table: readings, columns: {n: INTEGER}, " +
     "qos0_commit_interval: 2s, rollups: [{table: hourly, values: [n]}]}]";
   const mayLoseMs = 3_000 + MAY_LOSE_MS;
   const start = (database: string) =>
     BrokerProcess.start((place) =>
       configurationText({ ...place, database }, {
+        defaults,
         acknowledge,
         ingest,
         broker: "retained: {qos0_commit_interval: 2s}",
@@ -206,9 +220,11 @@ async function cutOrdinaryDay(
   const qos = acknowledge === "synced" ? 2 : 1;
   const day = ordinaryDay({ publishQos: qos, subscribeQos: qos });
   const features = withStoreAfter ? [storeAfter, day] : [day];
+  const hasLine = defaultsOf(seed) !== undefined;
+  if (hasLine) features.push(defaultsLine);
   const inBurst = powerCut("power cut in a burst", (run) => run.burst());
   const faults = [
-    withStoreAfter ? afterEachWay(inBurst) : inBurst,
+    withStoreAfter || hasLine ? afterEachWay(inBurst) : inBurst,
     withEverybody(inBurst),
     withEverybody(powerCut("power cut after a command", commandAfterBacklog)),
   ];
@@ -239,7 +255,10 @@ for (
     { ignore: CAMPAIGN === 1 },
     async () => {
       const random = seeded(`power cut, ${acknowledge}`);
-      await inRounds((folder) => cutOnce(acknowledge, folder, random.below(1_500)));
+      let { seed } = random;
+      await inRounds((folder) =>
+        cutOnce(acknowledge, folder, random.below(1_500), defaultsOf(seed++))
+      );
     },
   );
 }
