@@ -110,7 +110,7 @@ export class Asking {
     if (shared && peer.level < 5) return;
     const packetId = this.packetId(client);
     const granted = shared && !(qos === 2 && readsLog(filter)) ? 1 : qos;
-    const asked = this.model.subscribing(client, filter, granted);
+    const asked = this.model.subscribing(client, filter, granted, handling);
     peer.requests.set(packetId, { kind: "subscribe", asked, handling });
     const identifier = shared && peer.level === 5 ? SHARED_IDENTIFIER : undefined;
     peer.subscribe(packetId, [filter], granted, handling, identifier);

@@ -60,8 +60,20 @@ export interface Subscription {
   sure: boolean;
   /** By channel that it reaches: from which offset on every matching record is owed. */
   readonly from: Map<string, number>;
+  /** With `skip_per_filter`: its Retain Handling 2 refused the records below this offset. */
+  skippedBelow: number;
   /** What it replaces once it is granted. */
   before: Subscription | undefined;
+}
+
+/** Where and when a reader began, for the filters that it adds. */
+export interface Beginning {
+  /** It began here at the latest. */
+  offset: number;
+  /** When its 30 seconds began; undefined while they wait for a connection. */
+  since: number | undefined;
+  isRenewed: boolean;
+  state: "open" | "unsure" | "over";
 }
 
 /** A session's reading of one append channel. */
@@ -71,6 +83,14 @@ export interface Consumer {
   readonly inFlight: Set<number>;
   /** Last offset delivered on this connection. */
   last: number;
+  /** The same for each topic. */
+  readonly lastOf: Map<string, number>;
+  /** Absent without `replay_added_filters`. */
+  beginning: Beginning | undefined;
+  /** An added filter may bring the records below this after later ones of other topics. */
+  replaysBelow: number;
+  /** No added filter brings these, because a later record of their topic came first. */
+  readonly overtaken: Set<number>;
   /** Lowest offset it can have begun at. */
   base: number;
   /** The broker's cursor is not above this. */

@@ -109,7 +109,7 @@ export class Hearing {
     switch (kind) {
       case "append":
         if (offset > 0) {
-          model.reading.delivered(model.facts, session, channel, offset, qos, this.now());
+          model.reading.delivered(model.facts, session, channel, offset, packet, this.now());
         } else {
           const { client, number: connection } = peer;
           const unacknowledged = () => peer.outstanding.has(packetId);

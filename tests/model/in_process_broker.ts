@@ -19,6 +19,7 @@ import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { ForgetfulDirectory } from "../storage/snapshot/forgetful_directory.ts";
 import { assemble, loadOptions } from "../support/assembly.ts";
+import type { Defaults } from "../support/defaults.ts";
 import { LastLines } from "./last_lines.ts";
 import { LifeTime } from "./life_time.ts";
 import { Pipe } from "./pipe.ts";
@@ -47,16 +48,17 @@ function parentDirectory(): string {
   return run;
 }
 
-const configurations = new Map<StorageKind, Configuration>();
+const configurations = new Map<string, Configuration>();
 
-function configurationOf(storage: StorageKind): Configuration {
-  let configuration = configurations.get(storage);
+function configurationOf(storage: StorageKind, defaults: Defaults): Configuration {
+  const key = `${storage} ${defaults}`;
+  let configuration = configurations.get(key);
   if (configuration === undefined) {
     const place = { directory: "/", port: 1, database: "/model.db" };
     // The spawned broker runs without this key, so the model sees both.
     const broker = "retained: {qos0_commit_interval: 30s}";
-    configuration = loadOptions({ provider: storage, broker, ...CONFIGURATION }, place);
-    configurations.set(storage, configuration);
+    configuration = loadOptions({ defaults, provider: storage, broker, ...CONFIGURATION }, place);
+    configurations.set(key, configuration);
   }
   return configuration;
 }
@@ -67,6 +69,8 @@ function turn(): Promise<void> {
 
 export interface InProcessOptions {
   readonly configuration?: Configuration;
+  /** Counts only without `configuration`. */
+  readonly defaults?: Defaults;
   /** With an ACL, a client is the user whom its CONNECT names. */
   readonly acl?: Acl;
   readonly intercept?: Interceptor;
@@ -102,7 +106,7 @@ export class InProcessBroker implements TestBroker {
     private readonly storage: StorageKind,
     private readonly options: InProcessOptions,
   ) {
-    this.#configuration = options.configuration ?? configurationOf(storage);
+    this.#configuration = options.configuration ?? configurationOf(storage, options.defaults);
     this.#acl = options.acl;
   }
 

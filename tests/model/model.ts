@@ -5,7 +5,7 @@
  *
  * | Invariant | Asserted by |
  * |---|---|
- * | 1 | `Reading`: order, nothing stepped over, Session Present 0 below the floor; the runner: answers to seeks |
+ * | 1 | `Reading`: order, nothing stepped over, Session Present 0 or a named gap below the floor; the runner: answers to seeks |
  * | 3, 4 | `Working.offered`, `Working.finish` |
  * | 5 | `Working.letter`, `Working.offered`, `Working.finish` |
  * | 6 | `Working.finish`, and the attempt of a later offer |
@@ -67,8 +67,9 @@ export class Model {
   readonly working: Working;
   #events = 0;
 
-  constructor(private readonly slackMs: number) {
-    this.reading = new Reading(slackMs);
+  /** @param hasDefaults whether the broker has the line `defaults: 2027` */
+  constructor(private readonly slackMs: number, private readonly hasDefaults: boolean) {
+    this.reading = new Reading(slackMs, hasDefaults);
     this.casting = new Casting(slackMs);
     this.working = new Working(slackMs);
   }
@@ -96,7 +97,7 @@ export class Model {
       ? 0
       : MAX_EXPIRY;
     const session = present ? old! : this.#fresh(asked, old, away);
-    if (!present && !asked.clean && old !== undefined && old.expiry > 0) {
+    if (!this.hasDefaults && !present && !asked.clean && old !== undefined && old.expiry > 0) {
       this.reading.inherited(this.facts, old, session);
     }
     session.level = asked.level;
@@ -106,6 +107,13 @@ export class Model {
     session.connection = connection;
     session.unsure = false;
     session.viewed.clear();
+    this.reading.connected(this.facts, session, now);
+  }
+
+  /** The CONNACK of a resumed MQTT 5 session named the channels in which it has lost records. */
+  toldOfGaps(client: string, channels: readonly string[]): void {
+    const session = this.session(client);
+    if (session?.unsure === false) this.reading.toldOfGaps(this.facts, session, channels);
   }
 
   /** What Session Present has to be; undefined where either will do. */
@@ -118,6 +126,8 @@ export class Model {
       if (now - awayAtLatest > expiry * 1_000 + EXPIRY_SLACK_MS) return false;
       if (now - awayAt > expiryAtLeast * 1_000 - EXPIRY_SLACK_MS) return undefined;
     }
+    // With `resume_at_floor`, retention ends no session.
+    if (this.hasDefaults) return true;
     if (this.#passed(old)) return false;
     for (const [channel, { base }] of old.consumers) {
       if ((this.facts.floors.get(channel) ?? 1) > base) return undefined;
@@ -211,7 +221,7 @@ export class Model {
       }
     }
     for (const exchange of session.exchanges.values()) exchange.again ||= exchange.released;
-    this.reading.connectionGone(session);
+    this.reading.connectionGone(session, now);
     this.casting.connectionGone(this.facts, session);
     if (session.expiry > 0) return;
     this.#ended(session);
@@ -248,14 +258,28 @@ export class Model {
   // -------------------------------------------------------------------------------- subscriptions
 
   /** A SUBSCRIBE goes; what it asks for, undefined where nothing changes. */
-  subscribing(client: string, filter: string, qos: number): Subscription {
+  subscribing(client: string, filter: string, qos: number, handling: number): Subscription {
     const session = this.session(client)!;
     const before = session.subscriptions.get(filter);
     const from = before?.sure === true ? before.from : new Map<string, number>();
     // Replaced by its like: what it was owed until then it is owed still.
     const like = before?.sure === true && before.qos === qos;
     const since = like ? before.since : this.#event();
-    const subscription: Subscription = { filter, qos, since, sure: like, from, before };
+    const skips = this.hasDefaults && before === undefined && handling === 2 && session.level === 5;
+    const skippedBelow = skips
+      ? this.facts.nexts.get(channelsOf(filter)[0]) ?? 0
+      : before?.sure === true
+      ? before.skippedBelow
+      : 0;
+    const subscription: Subscription = {
+      filter,
+      qos,
+      since,
+      sure: like,
+      from,
+      skippedBelow,
+      before,
+    };
     session.subscriptions.set(filter, subscription);
     return subscription;
   }
@@ -481,6 +505,8 @@ export class Model {
         continue;
       }
       consumer.last = Math.max(consumer.last, offset);
+      const { topic } = this.facts.publishes.get(mark)!;
+      consumer.lastOf.set(topic, Math.max(consumer.lastOf.get(topic) ?? 0, offset));
       consumer.had.add(offset);
       if (qos > 0 && unacknowledged()) consumer.inFlight.add(offset);
       else consumer.acked.set(offset, { state: "maybe", at: now });

@@ -5,6 +5,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { rounds } from "../support/campaign.ts";
+import { type Defaults, defaultsOf } from "../support/defaults.ts";
 import { Random, seeded } from "../support/random.ts";
 import { InProcessBroker } from "./in_process_broker.ts";
 import { type Failure, Runner } from "./runner.ts";
@@ -17,7 +18,9 @@ const FOUND = new URL("../../run/model/", import.meta.url);
 const STORAGES: readonly StorageKind[] = ["sqlite", "memory"];
 
 async function run(schedule: Schedule): Promise<Failure | undefined> {
-  await using testBroker = await InProcessBroker.open(schedule.storage);
+  await using testBroker = await InProcessBroker.open(schedule.storage, {
+    defaults: schedule.defaults,
+  });
   return await Runner.run(testBroker, schedule);
 }
 
@@ -25,14 +28,17 @@ async function run(schedule: Schedule): Promise<Failure | undefined> {
 interface Case {
   /** What was wrong. */
   readonly defect: string;
+  readonly defaults?: Defaults;
   readonly steps: Schedule["steps"];
 }
 
 for (const entry of Deno.readDirSync(CASES)) {
-  const { defect, steps }: Case = JSON.parse(Deno.readTextFileSync(new URL(entry.name, CASES)));
+  const { defect, defaults, steps }: Case = JSON.parse(
+    Deno.readTextFileSync(new URL(entry.name, CASES)),
+  );
   for (const storage of STORAGES) {
     Deno.test(`${entry.name} on ${storage}: no longer ${defect}`, async () => {
-      const failure = await run({ storage, steps });
+      const failure = await run({ storage, defaults, steps });
       if (failure !== undefined) throw new Error(`${failure.rule}: ${failure.message}`);
     });
   }
@@ -42,7 +48,7 @@ for (const storage of STORAGES) {
   Deno.test(`invariants 1, 3, 4, 5, 6, 8, 9, 15, 17, 18 hold in ${SEEDS} schedules on ${storage}`, async () => {
     const first = seeded(`schedules on ${storage}`).seed;
     for (let seed = first; seed < first + SEEDS; seed++) {
-      const schedule = draw(new Random(seed), storage);
+      const schedule = { ...draw(new Random(seed), storage), defaults: defaultsOf(seed) };
       const failure = await run(schedule);
       if (failure !== undefined) throw new Error(await told(seed, schedule, failure));
     }
@@ -56,8 +62,9 @@ async function told(seed: number, schedule: Schedule, { rule }: Failure): Promis
   Deno.mkdirSync(FOUND, { recursive: true });
   const path = fileURLToPath(new URL(`${rule}-${seed}.json`, FOUND));
   const defect = failure?.message ?? "";
-  Deno.writeTextFileSync(path, JSON.stringify({ defect, steps: short.steps }, null, 2) + "\n");
+  const { defaults, steps } = short;
+  Deno.writeTextFileSync(path, JSON.stringify({ defect, defaults, steps }, null, 2) + "\n");
   return `SAGUIN_SEED=${seed} breaks ${rule}: ${defect}\n` +
-    short.steps.map((step) => `  ${JSON.stringify(step)}`).join("\n") +
+    steps.map((step) => `  ${JSON.stringify(step)}`).join("\n") +
     `\nis in ${path}; once it is fixed, it belongs into tests/model/cases/`;
 }

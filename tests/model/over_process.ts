@@ -1,4 +1,5 @@
 import type { BrokerOptions } from "../support/broker_process.ts";
+import { defaultsOf } from "../support/defaults.ts";
 import { Random } from "../support/random.ts";
 import { SpawnedBroker } from "./spawned_broker.ts";
 import { Runner } from "./runner.ts";
@@ -18,8 +19,9 @@ export async function runOverProcess(
   storage: StorageKind,
   config: BrokerOptions = {},
 ): Promise<void> {
-  const schedule = untrimmed(draw(new Random(seed), storage, STEPS));
-  await using testBroker = await SpawnedBroker.open(storage, config);
+  const defaults = defaultsOf(seed);
+  const schedule = { ...untrimmed(draw(new Random(seed), storage, STEPS)), defaults };
+  await using testBroker = await SpawnedBroker.open(storage, { ...config, defaults });
   const failure = await Runner.run(testBroker, schedule);
   if (failure === undefined) return;
   throw new Error(

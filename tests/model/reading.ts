@@ -1,4 +1,8 @@
-/** What readers of append channels are promised: every record, in order, once. */
+/**
+ * What readers of append channels are promised: every record, in order, once. The replay of an added
+ * filter keeps only the order of each topic.
+ */
+import { AddedFilters } from "./added_filters.ts";
 import {
   type Ack,
   at,
@@ -32,7 +36,12 @@ export function channelsOf(filter: string): string[] {
 }
 
 export class Reading {
-  constructor(private readonly slackMs: number) {}
+  readonly #added: AddedFilters;
+
+  /** @param hasDefaults whether `replay_added_filters`, `skip_per_filter` and `resume_at_floor` are on */
+  constructor(private readonly slackMs: number, private readonly hasDefaults: boolean) {
+    this.#added = new AddedFilters(slackMs);
+  }
 
   #suspicions: Suspicion[] = [];
 
@@ -45,19 +54,25 @@ export class Reading {
     now: number,
   ): void {
     const { filter } = subscription;
+    const skips = handling === 2 && session.level === 5;
     for (const channel of channelsOf(filter)) {
       const floor = facts.floors.get(channel) ?? 1;
       const consumer = session.consumers.get(channel);
       if (consumer === undefined) {
-        session.consumers.set(channel, newConsumer(floor, Infinity));
+        const beginning = this.hasDefaults ? this.#added.begin(floor, now) : undefined;
+        session.consumers.set(channel, { ...newConsumer(floor, Infinity), beginning });
         // Infinity is replaced by the next offset once everything has come to rest.
-        subscription.from.set(channel, handling === 2 && session.level === 5 ? Infinity : floor);
+        subscription.from.set(channel, skips ? Infinity : floor);
         continue;
       }
       if (!subscription.from.has(channel)) {
-        subscription.from.set(channel, this.#resumes(session, filter, channel, consumer));
+        if (this.hasDefaults) this.#noteOvertaken(facts, session, channel, consumer);
+        const from = this.hasDefaults
+          ? this.#adds(session, subscription, channel, skips, now)
+          : this.#resumes(session, filter, channel, consumer);
+        subscription.from.set(channel, from);
       }
-      if (handling === 2 && session.level === 5) this.#fromNow(session, channel, consumer, now);
+      if (skips && !this.hasDefaults) this.#fromNow(session, channel, consumer, now);
       consumer.readTo = Infinity;
       consumer.doubtful = false;
     }
@@ -84,6 +99,41 @@ export class Reading {
     return consumer.readTo;
   }
 
+  /** Returns where a new filter begins with `replay_added_filters` and `skip_per_filter`. */
+  #adds(
+    session: SessionFacts,
+    subscription: Subscription,
+    channel: string,
+    skips: boolean,
+    now: number,
+  ): number {
+    const consumer = session.consumers.get(channel)!;
+    const reached = this.#resumes(session, subscription.filter, channel, consumer);
+    const others = filtersOf(session, channel).filter((other) => other !== subscription);
+    if (!others.some(({ from }) => from.has(channel))) {
+      // Only a durable session is promised that it begins again.
+      const isSure = others.length === 0 && session.expiry > 0 && !consumer.doubtful;
+      consumer.beginning = isSure ? this.#added.begin(reached, now) : this.#added.unknown();
+    }
+    if (skips) return Infinity;
+    const beginning = consumer.beginning!;
+    if (this.#added.mayReplay(beginning, now)) consumer.replaysBelow = Infinity;
+    return this.#added.mustReplay(beginning, now) ? beginning.offset : reached;
+  }
+
+  /** Call it before a new filter counts, so that it excuses nothing that the others are owed. */
+  #noteOvertaken(facts: Facts, session: SessionFacts, channel: string, consumer: Consumer): void {
+    const delivered = new Set<string | undefined>();
+    const newestFirst = [...facts.records.get(channel) ?? []].sort(([a], [b]) => b - a);
+    for (const [offset, { mark }] of newestFirst) {
+      const topic = facts.publishes.get(mark)?.topic;
+      if (consumer.had.has(offset)) delivered.add(topic);
+      else if (delivered.has(topic) && !this.#owes(facts, session, channel, offset)) {
+        consumer.overtaken.add(offset);
+      }
+    }
+  }
+
   /** Retain Handling 2 on a position: as a seek to the end. */
   #fromNow(session: SessionFacts, channel: string, consumer: Consumer, now: number): void {
     for (const { from } of session.subscriptions.values()) {
@@ -101,7 +151,7 @@ export class Reading {
     session: SessionFacts,
     channel: string,
     offset: number,
-    qos: number,
+    { topic, qos, dup }: { topic: string; qos: number; dup: boolean },
     now: number,
   ): void {
     const consumer = at(session.consumers, channel, () => newConsumer(offset, Infinity));
@@ -109,14 +159,21 @@ export class Reading {
     if (offset < consumer.base) {
       throw new Broken("1", `${what} lies before ${consumer.base}, where the reader began`);
     }
-    if (offset <= consumer.last) {
-      throw new Broken("1", `${what} comes after record ${consumer.last}`);
+    const last = offset < consumer.replaysBelow ? consumer.lastOf.get(topic) ?? 0 : consumer.last;
+    if (offset <= last) throw new Broken("1", `${what} comes after record ${last}`);
+    const isResent = dup || consumer.had.has(offset);
+    const matching = filtersOf(session, channel).filter(({ filter }) => matches(filter, topic));
+    if (
+      !isResent && matching.length > 0 &&
+      matching.every(({ skippedBelow }) => offset < skippedBelow)
+    ) {
+      throw new Broken("Retain Handling 2", `${what} was stored before its filter was subscribed`);
     }
     const ack = consumer.acked.get(offset);
     if (ack?.state === "sure" || ack?.state === "stored") {
       throw new Broken("18", `${what} comes again after its acknowledgement was ${ack.state}`);
     }
-    for (const skipped of this.#skipped(facts, session, channel, consumer, offset)) {
+    for (const skipped of this.#skipped(facts, session, channel, consumer, offset, topic)) {
       this.#suspicions.push({
         consumer,
         channel,
@@ -125,7 +182,8 @@ export class Reading {
           `which got ${offset} after ${consumer.last}`,
       });
     }
-    consumer.last = offset;
+    consumer.last = Math.max(consumer.last, offset);
+    consumer.lastOf.set(topic, offset);
     consumer.had.add(offset);
     if (qos === 0) consumer.acked.set(offset, { state: "sure", at: now });
     else {
@@ -140,10 +198,14 @@ export class Reading {
     channel: string,
     consumer: Consumer,
     offset: number,
+    topic: string,
   ): number[] {
     const skipped: number[] = [];
-    for (const record of facts.records.get(channel)?.keys() ?? []) {
-      if (record <= consumer.last || record >= offset || consumer.inFlight.has(record)) continue;
+    for (const [record, { mark }] of facts.records.get(channel) ?? []) {
+      const isReplayed = record < consumer.replaysBelow;
+      if (isReplayed && facts.publishes.get(mark)?.topic !== topic) continue;
+      const last = isReplayed ? consumer.lastOf.get(topic) ?? 0 : consumer.last;
+      if (record <= last || record >= offset || consumer.inFlight.has(record)) continue;
       if (consumer.acked.has(record) || !this.#owes(facts, session, channel, record)) continue;
       skipped.push(record);
     }
@@ -153,7 +215,7 @@ export class Reading {
   /** Whether a filter that has been held long enough matches the record. */
   #owes(facts: Facts, session: SessionFacts, channel: string, offset: number): boolean {
     const seen = facts.records.get(channel)?.get(offset);
-    if (seen === undefined) return false;
+    if (seen === undefined || session.consumers.get(channel)?.overtaken.has(offset)) return false;
     const topic = facts.publishes.get(seen.mark)?.topic;
     for (const { filter, from, sure } of session.subscriptions.values()) {
       if (!sure || offset < (from.get(channel) ?? Infinity)) continue;
@@ -190,6 +252,10 @@ export class Reading {
     consumer.epoch++;
     consumer.doubtful = false;
     consumer.last = 0;
+    consumer.lastOf.clear();
+    consumer.replaysBelow = 0;
+    consumer.overtaken.clear();
+    this.#forgetBeginning(session, channel, consumer);
     consumer.base = offset;
     const reading = [...session.subscriptions.values()].filter(({ from }) => from.has(channel));
     for (const { from } of reading) from.set(channel, offset);
@@ -203,6 +269,8 @@ export class Reading {
       consumer.acked.set(offset, { state: "maybe", at: 0 });
     }
     consumer.inFlight.clear();
+    this.#forgetBeginning(session, channel, consumer);
+    if (this.hasDefaults) consumer.replaysBelow = Infinity;
     consumer.doubtful = true;
     consumer.base = 1;
     consumer.readTo = Infinity;
@@ -211,11 +279,19 @@ export class Reading {
     }
   }
 
+  /** A seek outranks both the first 30 seconds and Retain Handling 2. */
+  #forgetBeginning(session: SessionFacts, channel: string, consumer: Consumer): void {
+    if (this.hasDefaults) consumer.beginning = this.#added.unknown();
+    for (const subscription of filtersOf(session, channel)) subscription.skippedBelow = 0;
+  }
+
   /** Everything that could move has moved. */
   settled(facts: Facts, session: SessionFacts, now: number): void {
     for (const [channel, consumer] of session.consumers) {
       const next = facts.nexts.get(channel) ?? 1;
       if (consumer.readTo === Infinity) consumer.readTo = next;
+      if (consumer.replaysBelow === Infinity) consumer.replaysBelow = next;
+      if (consumer.beginning?.offset === Infinity) consumer.beginning.offset = next;
       let read = false;
       for (const { filter, from, sure } of session.subscriptions.values()) {
         if (from.get(channel) === Infinity) from.set(channel, next);
@@ -241,13 +317,40 @@ export class Reading {
     }
   }
 
-  connectionGone(session: SessionFacts): void {
+  /** Only `resume_at_floor` names a gap. It must do so if retention took an owed record meanwhile. */
+  toldOfGaps(facts: Facts, session: SessionFacts, named: readonly string[]): void {
+    for (const channel of named) {
+      const base = session.consumers.get(channel)?.base ?? Infinity;
+      if (this.hasDefaults && base < (facts.floors.get(channel) ?? 1)) continue;
+      throw new Broken("1", `${session.client} was told of a gap in ${channel}, and has none`);
+    }
+    if (!this.hasDefaults || session.connection !== undefined) return;
+    for (const [channel, { floorMet, had, doubtful }] of session.consumers) {
+      if (doubtful || named.includes(channel)) continue;
+      for (let offset = floorMet; offset < (facts.floors.get(channel) ?? 1); offset++) {
+        if (had.has(offset) || !this.#owes(facts, session, channel, offset)) continue;
+        throw new Broken("1", `${session.client} lost record ${offset} of ${channel} untold`);
+      }
+    }
+  }
+
+  connected(facts: Facts, session: SessionFacts, now: number): void {
+    if (!this.hasDefaults) return;
+    for (const [channel, consumer] of session.consumers) {
+      consumer.floorMet = facts.floors.get(channel) ?? 1;
+      if (consumer.beginning !== undefined) this.#added.connected(consumer.beginning, now);
+    }
+  }
+
+  connectionGone(session: SessionFacts, now: number): void {
     for (const [channel, consumer] of session.consumers) {
       // It may have read what came in the last moment.
       if ([...session.subscriptions.values()].some(({ from }) => from.has(channel))) {
         consumer.readTo = Infinity;
       }
       consumer.last = 0;
+      consumer.lastOf.clear();
+      if (consumer.beginning !== undefined) this.#added.connectionGone(consumer.beginning, now);
       for (const ack of consumer.acked.values()) if (ack.state === "sent") ack.state = "maybe";
     }
   }
@@ -262,6 +365,8 @@ export class Reading {
       }
       consumer.inFlight.clear();
       consumer.last = 0;
+      consumer.lastOf.clear();
+      if (!graceful && consumer.beginning !== undefined) this.#added.killed(consumer.beginning);
     }
   }
 
@@ -302,6 +407,12 @@ export class Reading {
   }
 }
 
+function filtersOf(session: SessionFacts, channel: string): Subscription[] {
+  return [...session.subscriptions.values()].filter(({ filter }) =>
+    channelsOf(filter).includes(channel)
+  );
+}
+
 /** A filter whose SUBACK never came may be held all the same. */
 function mayReach(filter: string, sure: boolean, channel: string): boolean {
   return !sure && channelsOf(filter).includes(channel);
@@ -312,6 +423,10 @@ function newConsumer(base: number, readTo: number): Consumer {
     acked: new Map(),
     inFlight: new Set(),
     last: 0,
+    lastOf: new Map(),
+    beginning: undefined,
+    replaysBelow: 0,
+    overtaken: new Set(),
     base,
     readTo,
     floorMet: 1,

@@ -12,6 +12,7 @@ import type { TestBroker } from "./test_broker.ts";
 const LOGS = [...APPENDS, ...QUEUES.map((queue) => `${queue}__dlq`)];
 /** Those whose floor retention moves. */
 const TRIMMED = ["trail", "brief"];
+const POSITION_LOST = "saguin-position-lost";
 /** Rounds of acknowledging until nothing is left. */
 const MOST_ROUNDS = 60;
 
@@ -46,8 +47,9 @@ export class Runner {
   private constructor(
     private readonly testBroker: TestBroker,
     private readonly storage: Schedule["storage"],
+    defaults: Schedule["defaults"],
   ) {
-    this.model = new Model(testBroker.slackMs);
+    this.model = new Model(testBroker.slackMs, defaults !== undefined);
     const now = () => testBroker.now;
     this.hearing = new Hearing(this.model, now);
     this.model.casting.parting = (client) =>
@@ -58,7 +60,7 @@ export class Runner {
 
   /** What was broken; undefined when all was kept. */
   static async run(testBroker: TestBroker, schedule: Schedule): Promise<Failure | undefined> {
-    const runner = new Runner(testBroker, schedule.storage);
+    const runner = new Runner(testBroker, schedule.storage, schedule.defaults);
     let step = 0;
     try {
       await runner.#watch();
@@ -245,7 +247,8 @@ export class Runner {
     }
   }
 
-  #connack(peer: Peer, present: boolean, code: number): void {
+  #connack(peer: Peer, packet: Extract<ServerPacket, { type: "connack" }>): void {
+    const { sessionPresent: present, reasonCode: code } = packet;
     if (this.#impostors.has(peer)) {
       if (code === 0) throw new Broken("17", `an impostor of ${peer.client} was let in`);
       return;
@@ -262,6 +265,10 @@ export class Runner {
       this.hearing.gone(old);
       this.hearing.takenOver.add(old);
     }
+    if (peer.level === 5 && present) {
+      const lost = packet.properties.userProperties?.filter(([name]) => name === POSITION_LOST);
+      this.model.toldOfGaps(peer.client, lost?.map(([, channel]) => channel) ?? []);
+    }
     this.model.connected(asked, present, peer.number, this.#now);
     this.#peers.set(peer.client, peer);
   }
@@ -275,7 +282,7 @@ export class Runner {
           peer.connected = packet.reasonCode === 0;
           return;
         }
-        return this.#connack(peer, packet.sessionPresent, packet.reasonCode);
+        return this.#connack(peer, packet);
       case "publish": {
         const reply = this.#replies.get(packet.topic);
         if (reply !== undefined) return reply(packet);

@@ -2,6 +2,7 @@
  * What a schedule is: steps that clients take and accidents that befall the broker, as plain JSON. Every
  * choice is in the step itself, so that steps can be left out without changing what the others do.
  */
+import type { Defaults } from "../support/defaults.ts";
 import type { Random } from "../support/random.ts";
 
 export type StorageKind = "sqlite" | "memory";
@@ -93,6 +94,7 @@ export type Step = Action & {
 
 export interface Schedule {
   readonly storage: StorageKind;
+  readonly defaults?: Defaults;
   readonly steps: readonly Step[];
 }
 
@@ -138,7 +140,7 @@ export const FOCUSES: readonly {
   readonly filters: readonly string[];
 }[] = [
   { topics: TOPICS, filters: FILTERS },
-  { topics: ["log/a", "log/b", "trail/a"], filters: ["log/#", "log/a", "trail/#"] },
+  { topics: ["log/a", "log/b", "trail/a"], filters: ["log/#", "log/a", "log/b", "trail/#"] },
   { topics: ["trail/a", "brief/a"], filters: ["trail/#", "brief/#"] },
   {
     topics: ["jobs/a", "jobs/b", "slow/a"],
