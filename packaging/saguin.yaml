@@ -2,7 +2,7 @@
 # keeps everything in one database. `saguin --check-config /etc/saguin/saguin.yaml --strict`
 # checks a change, a restart applies it.
 
-defaults: 2027 # the recommended default values; a key that you write wins
+defaults: 2027 # the recommended defaults for the keys that are not written here
 
 broker:
   id: saguin # what log lines and metrics call this broker
