@@ -36,7 +36,6 @@ export const RELEASE_B0ECD1D1: Release = {
     STARTED_FROM_SOURCE,
     withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),
     withHistory("crash/redelivered.ts", "../compat/release.ts"),
-    withHistory("import/released_test.ts", "../compat/release.ts"),
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     withHistory("interop/postgresql/resends_test.ts", "../../compat/release.ts"),
