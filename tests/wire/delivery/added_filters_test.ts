@@ -291,6 +291,32 @@ Deno.test("a session that unsubscribed with a QoS 2 record open keeps its backlo
   await gets(back, "a2 a3 a4 a5 a6 a7 a8");
 });
 
+Deno.test("D11.44 full storage keeps a replay's position and beginning, and its reserve", async () => {
+  await using house = await House.open({
+    ...SITE,
+    providerKeys: "max_bytes: 1MiB",
+    broker: "limits: {max_message_size: 16KiB}",
+  });
+  using writer = await house.client();
+  do await writer.publish({
+    topic: "events/a",
+    payload: "x".repeat(8_000),
+    qos: 1,
+    packetId: 1,
+  }); while (!(await writer.expect("puback")).reasonCode);
+  const store = house.providers.get("store")!.append("events");
+  const beginnings = [{ offset: 1 }];
+  const filterProgress = { beginnings, passed: [{ filter: "x".repeat(30_000), ranges: [[0, 9]] }] };
+  for (let n = 0; n < 40; n++) {
+    const position = { reader: `mqtt:${n}`, offset: 2, expiry: 60, lastSeen: 1n };
+    await store.savePosition({ ...position, filterProgress }, "answering");
+    assert.deepEqual(await store.position(position.reader), {
+      ...position,
+      filterProgress: { beginnings },
+    });
+  }
+});
+
 for (const written of [false, true]) {
   const name = written
     ? "the log names no key that the file switches off"

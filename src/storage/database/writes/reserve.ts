@@ -1,3 +1,4 @@
+import type { Position } from "../../contract.ts";
 import { amqpWriteRelieves } from "../requests/amqp_messages.ts";
 import { FIRST_OF_ENTRY, isNotedDeletion, RowKind, type Write } from "../requests/messages.ts";
 import { stopNumberOf } from "../start/stop_numbers.ts";
@@ -29,6 +30,7 @@ export function rowUsesAlertsShare(
 export function mayUseReserve(write: Write): boolean {
   switch (write.op) {
     case "savePosition":
+      return !hasLongProgress(write.position);
     case "dropPosition":
     case "abandonHold":
     case "recordAttempt":
@@ -62,20 +64,33 @@ export function mayUseReserve(write: Write): boolean {
   }
 }
 
+/** All but the beginnings can take kilobytes, and would leave other readers no room to acknowledge. */
+function hasLongProgress({ filterProgress }: Position): boolean {
+  return filterProgress !== undefined &&
+    Object.keys(filterProgress).some((field) => field !== "beginnings");
+}
+
 /**
- * Returns a deletion without the note of its times, or undefined for any other writes. A note that
- * finds no room or meets damage must not keep the deletion from making room.
+ * Returns a single write without the part that must not hold it up by finding no room or meeting damage.
+ * That is a deletion's note of its times, or what keeps a position from repeating records. Returns
+ * undefined for any other writes.
  */
-export function withoutNote(writes: readonly Write[]): Write[] | undefined {
+export function withoutExtras(writes: readonly Write[]): Write[] | undefined {
   const [write] = writes;
-  return writes.length === 1 && isNotedDeletion(write)
-    ? [{ ...write, noted: undefined }]
-    : undefined;
+  if (writes.length !== 1) return undefined;
+  if (write.op === "savePosition" && hasLongProgress(write.position)) {
+    const { beginnings } = write.position.filterProgress!;
+    const filterProgress = beginnings === undefined ? {} : { beginnings };
+    return [{ ...write, position: { ...write.position, filterProgress } }];
+  }
+  return isNotedDeletion(write) ? [{ ...write, noted: undefined }] : undefined;
 }
 
 /** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
 export function mayEvict(write: Write): boolean {
-  if (write.op === "savePosition") return stopNumberOf(write.position) === undefined;
+  if (write.op === "savePosition") {
+    return stopNumberOf(write.position) === undefined && !hasLongProgress(write.position);
+  }
   if (isNotedDeletion(write)) return false;
   return write.op !== "beginSession" || write.room !== "free";
 }
@@ -93,6 +108,7 @@ export function diskReserveShare(write: Write): ReserveShare {
     case "resubscribe":
       return "half";
     case "savePosition":
+      if (hasLongProgress(write.position)) return "none";
       // The next start needs room to delete the stop numbers.
       return stopNumberOf(write.position) === undefined ? "all" : "half";
     case "trimRecords":

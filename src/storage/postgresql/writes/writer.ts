@@ -16,7 +16,7 @@ import {
   mayUseReserve,
   rowMayUseReserve,
   rowUsesAlertsShare,
-  withoutNote,
+  withoutExtras,
 } from "../../database/writes/reserve.ts";
 import type { Offset } from "../../record.ts";
 import { failedStatement, sqlState } from "../client/connection.ts";
@@ -210,7 +210,7 @@ export class PostgresqlWriter {
       }
       const full = sqlState(error) === Raised.Full;
       const bare = (failureOf(error, place).kind === "full" || isFaultOfRow(error)) &&
-        withoutNote(writes);
+        withoutExtras(writes);
       if (bare) return this.#together(bare, mayMakeRoom);
       const evicts = full && mayMakeRoom && writes.every(mayEvict);
       if (evicts && await this.#makeRoom(ROOM_FOR_WRITES)) return this.#together(writes, false);

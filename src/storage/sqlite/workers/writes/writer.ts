@@ -55,7 +55,7 @@ import {
   type ReserveShare,
   rowMayUseReserve,
   rowUsesAlertsShare,
-  withoutNote,
+  withoutExtras,
 } from "../../../database/writes/reserve.ts";
 import { Writes } from "./writes.ts";
 import {
@@ -521,7 +521,7 @@ export class SqliteWriter {
         return this.#together(writes, false, first, touched, attempts + 1);
       }
       const bare = (isFull(error) || isDamaged(error) || isFailedRead(error)) &&
-        withoutNote(writes);
+        withoutExtras(writes);
       if (bare) return this.#together(bare, false, first, touched);
       if (writes.length === 1) {
         const [write] = writes;
