@@ -1,5 +1,6 @@
 /** What the random histories of `tests/readers/` do not reach: storage, bounds, other readers and the log. */
 import assert from "node:assert/strict";
+import { acl } from "../../auth/support.ts";
 import { slice } from "../../../src/topics/partition.ts";
 import {
   durable,
@@ -316,6 +317,31 @@ Deno.test("D11.44 full storage keeps a replay's position and beginning, and its 
     });
   }
 });
+
+for (const qos of [1, 2]) {
+  Deno.test(`D11.25 a denied record at QoS ${qos} holds up no reader that has unsubscribed from it`, async () => {
+    await using house = await House.open(SITE);
+    const allow = (filter: string) =>
+      house.broker.access.replace(
+        acl(
+          `roles: {all: [{channel: events, allow: [write]}, {channel: events, filter: "${filter}", allow: [read]}]}\nanonymous: [all]`,
+          house.configuration,
+        ),
+      );
+    allow("events/#");
+    await fill(house, "a1");
+    const client = await reader(house);
+    for (const filter of ["events/b", "events/a"]) await subscribed(client, filter, qos);
+    await client.expectPublish("events/a", "a1");
+    await left(client);
+    allow("events/b");
+    using back = await reader(house);
+    await unsubscribed(back, "events/a");
+    await fill(house, "b1");
+    if (qos === 2) await back.pubcomp((await back.expect("pubrel")).packetId);
+    await gets(back, "b1");
+  });
+}
 
 for (const written of [false, true]) {
   const name = written

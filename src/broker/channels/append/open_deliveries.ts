@@ -8,6 +8,7 @@ import { resendWithheld } from "../../session/sending.ts";
 interface ChannelReader extends WindowSource {
   readonly session: Session;
   readonly kind: "append";
+  readonly paused: boolean;
   readonly hasAddedFilters: boolean;
   readonly channel: { readonly name: string; readonly provider: Pick<Provider, "flushes"> };
   flush(priority: Priority): Promise<void>;
@@ -207,7 +208,7 @@ export class OpenDeliveries implements RowOrigin {
    * Resends, in order, the unacknowledged deliveries that were held back because the client had
    * lost the permission to read them. Stops at the first delivery that is still forbidden, and
    * returns it. If the ACL file sets `wide_filters: narrow`, forbidden deliveries are skipped
-   * instead.
+   * instead. So are those that the session has unsubscribed from, if it has other filters here.
    */
   sendWithheld(): WindowEntry | undefined {
     if (!this.#withholding) return undefined;
@@ -216,7 +217,9 @@ export class OpenDeliveries implements RowOrigin {
     while (next !== undefined) {
       const entry: WindowEntry = next;
       next = entry.newer;
-      if (entry.state === "withheld" && !resendWithheld(consumer, session, entry)) return entry;
+      if (entry.state !== "withheld" || resendWithheld(consumer, session, entry)) continue;
+      if (consumer.paused || session.grant(entry.delivery.message) !== undefined) return entry;
+      session.outbox.skipWithheld(entry);
     }
     this.#withholding = false;
     return undefined;
