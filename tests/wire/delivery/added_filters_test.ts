@@ -343,6 +343,20 @@ for (const qos of [1, 2]) {
   });
 }
 
+Deno.test("D11.26 a filter that is added while retention deletes has lost nothing", async () => {
+  await using house = await House.open(SITE);
+  using client = await pastB(house);
+  const channel = house.broker.routes.channel("events");
+  await channel.moveReaders(3);
+  const gate = house.faults.hold("events.readFrom");
+  await subscribed(client, "events/b");
+  await until("the replay's read", () => gate.waiting > 0);
+  await channel.store.trim(0n, 1, 3);
+  gate.open();
+  await gets(client, "b2");
+  assert.deepEqual([...house.counters.positionLosses.values()], []);
+});
+
 for (const written of [false, true]) {
   const name = written
     ? "the log names no key that the file switches off"

@@ -172,6 +172,7 @@ export class AppendChannel {
     const readers = [...this.otherReaders];
     const floor = this.store.floor();
     for (const consumer of this.#consumers.values()) {
+      consumer.cursor.settleAtFloor();
       consumer.skipDeletedImports();
       if (consumer.restartsAt >= below) continue;
       // A reader has lost nothing if all its records below the floor are in flight.

@@ -36,6 +36,8 @@ export class SessionCursor {
   #filterVersion = -1;
   #acknowledged: Acknowledged;
   #added: AddedFilters | undefined;
+  /** Where the cursor stood, if it has gone back since retention last moved the readers. Else 0. */
+  #cameFrom: Offset = 0;
 
   constructor(readonly owner: CursorOwner, readonly open: OpenDeliveries, start: ReaderPosition) {
     this.#acknowledged = new Acknowledged(start);
@@ -43,7 +45,7 @@ export class SessionCursor {
       owner.channel,
       start.offset,
       () => this.#filtersToRead(),
-      (position, floor) => owner.overtaken(position, floor),
+      (position, floor) => this.#overtaken(Math.max(position, this.#cameFrom), floor),
       (start, end) => owner.passedGap(start, end),
       this,
     );
@@ -89,6 +91,7 @@ export class SessionCursor {
   seek(offset: Offset): void {
     const position = this.owner.channel.positionAt(offset, this.progress.position);
     this.#acknowledged = new Acknowledged(position);
+    this.#cameFrom = 0;
     this.#added?.sought(position.offset);
     this.open.disown();
     this.drop();
@@ -220,7 +223,23 @@ export class SessionCursor {
     for (const entry of this.open.entries()) this.open.carry(entry.offset);
     const { acknowledged, next } = this.#backAt(offset);
     this.#acknowledged = acknowledged;
+    this.#cameFrom = Math.max(this.#cameFrom, this.next);
     this.moveTo(next);
+  }
+
+  /**
+   * Call it before and after each step of retention. A cursor that went back during a step may stand in
+   * what that step deleted. That is no loss, since an added filter begins no lower than the floor.
+   */
+  settleAtFloor(): void {
+    const offset = Math.min(this.#cameFrom, this.owner.channel.store.floor());
+    this.#cameFrom = 0;
+    if (offset > this.next) this.stepTo(offset);
+  }
+
+  #overtaken(position: Offset, floor: Offset): void {
+    if (position < floor) this.owner.overtaken(position, floor);
+    this.owner.touch();
   }
 
   #backAt(offset: Offset): { acknowledged: Acknowledged; next: Offset } {
