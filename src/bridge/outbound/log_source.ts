@@ -226,7 +226,7 @@ export class LogSource implements BridgeSource {
    * @throws StorageFailure
    */
   async seek(offset: Offset, moving?: () => void): Promise<void> {
-    await this.#position.seek(offset, () => {
+    await this.#position.seek({ offset }, () => {
       moving?.();
       const sentTo = this.held.all.reduce((to, held) => Math.min(to, held.offset), this.position);
       if (offset < sentTo) this.losses.settle([[offset, sentTo]]);

@@ -188,13 +188,18 @@ Deno.test("D11.42 a filter gets the partitions that an earlier one has left out"
   await gets(client, parts[1]!.join(" "));
 });
 
-Deno.test("D11.42 a filter that follows a seek begins where the seek went", async () => {
+Deno.test("D11.42 a filter that follows a seek begins where the seek went, also after a kill", async () => {
   await using house = await House.open(SITE);
   using client = await pastB(house);
   await published(client, "$saguin/consumer/events/seek", "3", { qos: 0 });
   await gets(client, "3 a2");
-  await subscribed(client, "events/b");
-  await gets(client, "b2");
+  await using after = await house.killed();
+  using back = await reader(after);
+  await gets(back, "a2");
+  for (const each of [client, back]) {
+    await subscribed(each, "events/b");
+    await gets(each, "b2");
+  }
 });
 
 Deno.test("D11.42 a bridge gets no replay for an added filter", async () => {
@@ -355,6 +360,17 @@ Deno.test("D11.26 a filter that is added while retention deletes has lost nothin
   gate.open();
   await gets(client, "b2");
   assert.deepEqual([...house.counters.positionLosses.values()], []);
+});
+
+Deno.test("D11.44 a beginning whose time ended while the broker was down is deleted", async () => {
+  await using house = await House.open(SITE);
+  await left(await pastB(house));
+  using second = await reader(house);
+  await nothingMore(second);
+  await house.restart(31_000);
+  using third = await reader(house);
+  await nothingMore(third);
+  assert.equal((await stored(house)).filterProgress, undefined);
 });
 
 for (const written of [false, true]) {

@@ -265,6 +265,10 @@ export class AddedFilters {
     return isSame && this.#expected?.values().every(({ backTo }) => backTo === offset) === true;
   }
 
+  toStoreAfterSeek(offset: Offset): FilterProgress {
+    return { beginnings: this.beginnings.toStore().map((each) => ({ ...each, offset })) };
+  }
+
   /** Returns what must be stored with the position `offset`, if anything. */
   toStore(offset: Offset): FilterProgress | undefined {
     const { subscriptions } = this.cursor.owner.session;

@@ -80,7 +80,7 @@ export class SessionCursor {
   follow(): void {
     if (this.#cursor.behind) return;
     this.#following = this.#cursor.at === this.owner.channel.end;
-    this.#dropAddedIfOver();
+    if (this.#added?.isOver) this.addedChanged();
     this.drop();
   }
 

@@ -148,14 +148,14 @@ export class StoredPosition implements Flushable {
   }
 
   /**
-   * Stores `offset` as the new read position and then calls `move`, which must move the subscriber
-   * to that offset. No other write of the position runs between these two steps.
+   * Stores the new read position and then calls `move`, which must move the subscriber
+   * there. No other write of the position runs between these two steps.
    * @throws StorageFailure; `move` is then not called
    */
-  seek(offset: Offset, move: () => void): Promise<void> {
+  seek(position: ReaderPosition, move: () => void): Promise<void> {
     return this.#writes.run(async () => {
       if (this.#closed) return;
-      await this.options.save({ offset }, "answering");
+      await this.options.save(position, "answering");
       try {
         await this.options.flushes?.all();
       } catch (error) {
@@ -164,7 +164,7 @@ export class StoredPosition implements Flushable {
         this.hurry();
         throw error;
       }
-      this.#stored = { offset };
+      this.#stored = position;
       if (!this.#closed) move();
     });
   }
