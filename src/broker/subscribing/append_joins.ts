@@ -2,6 +2,7 @@ import type { Offset } from "../../storage/record.ts";
 import { BEGINNING_MS } from "../channels/append/beginnings.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { AppendConsumer } from "../channels/append/consumer.ts";
+import { keyOf } from "../channels/append/filter_history.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
@@ -29,10 +30,9 @@ export class AppendJoins {
   expect(session: Session, granted: readonly Grantable[], starts: Starts): void {
     const { replayAddedFilters, skipPerFilter = false } = this.context;
     if (!this.#isPerFilter || session.ended) return;
-    // What No Local has withheld must not follow newer records after a restart.
-    for (const filter of filtersOf(granted.filter((each) => liftsNoLocal(session, each)))) {
+    for (const filter of filtersOf(granted.filter((each) => takesOtherRecords(session, each)))) {
       for (const { cursor } of this.#consumers(session, [filter])) {
-        cursor.useAdded().notePassed([session.subscriptions.get(filter)!]);
+        cursor.useAdded().replacing(session.subscriptions.get(filter)!);
       }
     }
     const replays = replayAddedFilters && !session.lifetime.bridge;
@@ -62,7 +62,7 @@ export class AppendJoins {
 
   /** Returns the consumers whose positions must be stored before these subscriptions. */
   expecting(session: Session, granted: readonly Grantable[]): AppendConsumer[] {
-    const changed = granted.filter((each) => each.fresh || liftsNoLocal(session, each));
+    const changed = granted.filter((each) => each.fresh || takesOtherRecords(session, each));
     return this.#isPerFilter ? this.#consumers(session, filtersOf(changed)) : [];
   }
 
@@ -184,6 +184,12 @@ function asksForNothingOld({ request }: Grantable): boolean {
   return request.retainHandling === 2;
 }
 
-function liftsNoLocal({ subscriptions }: Session, { request }: Grantable): boolean {
-  return !request.noLocal && subscriptions.get(request.filter)?.noLocal === true;
+/**
+ * Returns true if a repeated filter lifts No Local or changes its partitions. What it has left out until
+ * now must not follow newer records after a restart.
+ */
+function takesOtherRecords({ subscriptions }: Session, { subscription }: Grantable): boolean {
+  const held = subscriptions.get(subscription.filter);
+  return held !== undefined &&
+    (held.noLocal && !subscription.noLocal || keyOf(held) !== keyOf(subscription));
 }

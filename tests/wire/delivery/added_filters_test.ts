@@ -184,6 +184,9 @@ Deno.test("D11.42 a filter gets the partitions that an earlier one has left out"
   await client.expectSuback(1, [1]);
   const parts = Object.groupBy("abcdef", (topic) => slice(`events/${topic}`, 2));
   await gets(client, parts[0]!.join(" "));
+  // A repeated filter gets no replay, although it now has all partitions.
+  await subscribed(client, "events/+");
+  await nothingMore(client);
   await subscribed(client, "events/#");
   await gets(client, parts[1]!.join(" "));
 });

@@ -126,7 +126,7 @@ export class AddedFilters {
     if (lowest === AT_THE_END) return undefined;
     owed = Math.min(owed, this.#firstToResend(lowest));
     if (owed >= Math.max(next, doneAhead.at(-1)?.[1] ?? 0)) return undefined;
-    this.notePassed(this.cursor.owner.session.subscriptions.values());
+    this.#notePassed(this.cursor.owner.session.subscriptions.values());
     return Math.min(owed, next);
   }
 
@@ -146,8 +146,14 @@ export class AddedFilters {
     if (this.#expected?.size === 0) this.#expected = undefined;
   }
 
+  /** Call it before a subscription gets options with which it takes other records. */
+  replacing(held: StoredSubscription): void {
+    this.#notePassed([held]);
+    this.#setStart(held.filter, Math.max(this.cursor.next, this.history.startOf(held.filter)));
+  }
+
   removed(subscription: StoredSubscription): void {
-    if (this.mayGoBack) this.notePassed([subscription]);
+    if (this.mayGoBack) this.#notePassed([subscription]);
     this.#history?.dropStart(subscription.filter);
   }
 
@@ -160,7 +166,7 @@ export class AddedFilters {
   }
 
   /** Notes that these subscriptions have had all their records up to the cursor. */
-  notePassed(subscriptions: Iterable<StoredSubscription>): void {
+  #notePassed(subscriptions: Iterable<StoredSubscription>): void {
     const { history, cursor: { next, doneAhead, owner: { channel } } } = this;
     const passed: OffsetRanges = [[0, next], ...doneAhead];
     const end = Math.max(next, passed.at(-1)![1]);
@@ -272,7 +278,7 @@ export class AddedFilters {
   /** Returns what must be stored with the position `offset`, if anything. */
   toStore(offset: Offset): FilterProgress | undefined {
     const { subscriptions } = this.cursor.owner.session;
-    if (this.removing && this.mayGoBack) this.notePassed(subscriptions.values());
+    if (this.removing && this.mayGoBack) this.#notePassed(subscriptions.values());
     const lowest = Math.min(offset, this.#lowestReturn);
     if (this.#history !== undefined && this.#history.end <= lowest) this.#history = undefined;
     const history = this.#history;
