@@ -296,6 +296,7 @@ export class Broker {
     for (const provider of this.#providers.values()) {
       await provider.sweepPositions(held, now, maxExpiry);
     }
+    await this.sessions.positions.placeInNewChannels();
     await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
   }

@@ -1,10 +1,12 @@
 import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader } from "../../storage/sessions/readers.ts";
-import type { Offset } from "../../storage/record.ts";
+import { FIRST_OFFSET, type Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
+import type { AppendConsumer } from "../channels/append/consumer.ts";
 import { inBatches } from "../channels/append/retention.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
+import { isPlain } from "../subscribing/filter_admission.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { closeGap, gapStart } from "./gaps.ts";
 import type { SessionRegistry } from "./registry.ts";
@@ -51,6 +53,28 @@ export class SessionPositions {
       sessions,
       (session) => this.registry.inTurn(session.clientId, () => this.#load(session, channel)),
     );
+  }
+
+  /**
+   * Gives stored subscribers a position in the channels with `start: tail` that are new at this start.
+   * Without one they would begin at the end when they return, and miss what was published meanwhile.
+   */
+  async placeInNewChannels(): Promise<void> {
+    const channels = this.deps.appendChannels
+      .filter(({ policy, end }) => policy.start === "tail" && end === FIRST_OFFSET);
+    if (channels.length === 0) return;
+    const consumers: AppendConsumer[] = [];
+    for (const session of this.registry.values()) {
+      const filters = session.durable ? [...session.subscriptions.keys()].filter(isPlain) : [];
+      for (const channel of channels) {
+        if (!filters.some((filter) => channel.touches(filter))) continue;
+        if (channel.store.hasPosition(sessionReader(session.clientId))) continue;
+        const consumer = channel.join(session, undefined, false);
+        consumer.pause();
+        consumers.push(consumer);
+      }
+    }
+    await inBatches(consumers, (consumer) => consumer.storeNow());
   }
 
   passed(session: Session): Set<AppendChannel> {

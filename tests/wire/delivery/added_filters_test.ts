@@ -16,7 +16,7 @@ import { House, type HouseOptions, overBoth, text } from "../../support/house.ts
 import { encodeConnect } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
-import { connect, expire } from "./passed_sessions.ts";
+import { connect, expire, subscribeAndLeave } from "./passed_sessions.ts";
 
 const channels = `
 events: {type: append, upgrade_qos: true, retention_period: 1h}
@@ -374,6 +374,19 @@ Deno.test("D11.44 a beginning whose time ended while the broker was down is dele
   using third = await reader(house);
   await nothingMore(third);
   assert.equal((await stored(house)).filterProgress, undefined);
+});
+
+Deno.test("an offline subscriber misses nothing when a restart adds a channel with start: tail", async () => {
+  await using house = await House.open({ channels: "events: {type: append}" });
+  await subscribeAndLeave(house, "reader", "new/a");
+  house.change({ channels });
+  await house.restart();
+  await fill(house, "a1 a2", "new");
+  await using after = await house.killed();
+  for (const each of [house, after]) {
+    using back = await reader(each);
+    await gets(back, "a1 a2");
+  }
 });
 
 for (const written of [false, true]) {
