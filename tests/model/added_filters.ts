@@ -5,6 +5,8 @@
 import type { Beginning } from "./facts.ts";
 
 const FIRST_MS = 30_000;
+/** The time that is added for a reader that acknowledges records from before its last SUBACK. */
+const LATE_SUBACK_MS = 5_000;
 
 export class AddedFilters {
   constructor(private readonly slackMs: number) {}
@@ -22,7 +24,8 @@ export class AddedFilters {
   }
 
   mayReplay({ state, since }: Beginning, now: number): boolean {
-    return state !== "over" && (since === undefined || now - since <= FIRST_MS + this.slackMs);
+    return state !== "over" &&
+      (since === undefined || now - since <= FIRST_MS + LATE_SUBACK_MS + this.slackMs);
   }
 
   /** If the first connection ends within the time, the second gets it again. From then on it runs out. */

@@ -389,6 +389,26 @@ Deno.test("an offline subscriber misses nothing when a restart adds a channel wi
   }
 });
 
+Deno.test("D11.42 the time does not end while a slow reader works its way to a SUBACK", async () => {
+  await using house = await House.open(SITE);
+  await fill(house, `${"a ".repeat(20)}c d`);
+  using client = await reader(house);
+  await subscribed(client, "events/a");
+  const open = [];
+  while (open.length < 20) open.push(await client.expectPublish("events/a"));
+  await subscribed(client, "events/b");
+  for (const { packetId } of open) {
+    await house.time.pass(3_000);
+    await client.puback(packetId);
+    await pinged(client);
+  }
+  await subscribed(client, "events/c");
+  await gets(client, "c");
+  await house.time.pass(5_001);
+  await subscribed(client, "events/d");
+  await nothingMore(client);
+});
+
 for (const written of [false, true]) {
   const name = written
     ? "the log names no key that the file switches off"

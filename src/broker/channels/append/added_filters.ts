@@ -143,6 +143,7 @@ export class AddedFilters {
         this.#setStart(filter, next);
       }
     }
+    this.beginnings.sentSuback(this.cursor.open.newest?.order);
     if (this.#expected?.size === 0) this.#expected = undefined;
   }
 

@@ -7,6 +7,14 @@ import type { Context } from "../../context.ts";
 /** For this long after a session has begun to read, its further filters begin at the same place. */
 export const BEGINNING_MS = 30_000;
 
+/**
+ * A SUBACK reaches its client only after the records that were sent before it, and a client may await it
+ * before its next SUBSCRIBE. The acknowledgement of such a record this long afterwards shows that the
+ * replay itself is using up the time. At least `AFTER_DELAY_MS` are then left.
+ */
+const SUBACK_DELAY_MS = 1_000;
+const AFTER_DELAY_MS = 5_000;
+
 /** The offset of a beginning whose filters each get only the records that follow their SUBSCRIBE. */
 export const AT_THE_END: Offset = Infinity;
 
@@ -27,6 +35,9 @@ interface TimedBeginning {
  */
 export class Beginnings {
   #all: TimedBeginning[] = [];
+  /** When the last SUBACK was sent, and the `order` of the open delivery before it. */
+  #suback: { readonly at: number; readonly after: number } | undefined;
+  #keptUntil = 0;
 
   constructor(
     private readonly context: Pick<Context, "clock" | "timers">,
@@ -70,7 +81,19 @@ export class Beginnings {
     for (const beginning of this.#all) beginning.offset = offset;
   }
 
+  /** @param after the `order` of the newest open delivery, if any */
+  sentSuback(after: number | undefined): void {
+    this.#suback = after === undefined ? undefined : { at: this.context.clock.monotonic(), after };
+  }
+
+  acknowledged(order: number): void {
+    if (this.#suback === undefined || order > this.#suback.after) return;
+    const now = this.context.clock.monotonic();
+    if (now - this.#suback.at > SUBACK_DELAY_MS) this.#keptUntil = now + AFTER_DELAY_MS;
+  }
+
   disconnected(): void {
+    this.#suback = undefined;
     for (const beginning of this.#all) {
       if (beginning.endsAt !== undefined) continue;
       beginning.timer?.cancel();
@@ -89,6 +112,8 @@ export class Beginnings {
 
   #endAfter(beginning: TimedBeginning, delayMs: number): void {
     beginning.timer = this.context.timers.after(delayMs, () => {
+      const keptMs = this.#keptUntil - this.context.clock.monotonic();
+      if (keptMs > 0) return this.#endAfter(beginning, keptMs);
       this.#all = this.#all.filter((each) => each !== beginning);
       this.owner.beginningsChanged();
     });

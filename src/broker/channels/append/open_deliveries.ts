@@ -63,6 +63,10 @@ export class OpenDeliveries implements RowOrigin {
     return this.entries().reduce((lowest, { offset }) => Math.min(lowest, offset), Infinity);
   }
 
+  get newest(): WindowEntry | undefined {
+    return this.#newest;
+  }
+
   *entries(): Generator<WindowEntry> {
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry;
   }
