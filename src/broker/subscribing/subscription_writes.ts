@@ -71,9 +71,9 @@ export class SubscriptionWrites {
 
   async #position(session: Session, channel: AppendChannel): Promise<Offset | undefined> {
     // A stored session that was resumed with an expiry of 0 still has its stored positions.
-    if (!session.lifetime.hasPositions) return undefined;
-    const stored = await channel.store.position(sessionReader(session.clientId));
-    return stored?.offset;
+    const reader = sessionReader(session.clientId);
+    if (!session.lifetime.hasPositions || !channel.store.hasPosition(reader)) return undefined;
+    return (await channel.store.position(reader))?.offset;
   }
 
   /** Puts all that the SUBACK will promise on the disks of the providers that are `synced`. */
