@@ -45,6 +45,12 @@ async function unsubscribed(client: WireClient, filter: string): Promise<void> {
   await client.expectUnsuback(1);
 }
 
+function effectsOfLimits(house: House) {
+  return house.lines("a reader's added filters are past a limit of their replay").map((
+    { fields },
+  ) => fields.effect);
+}
+
 async function stored(house: House) {
   await house.broker.context.drain.flush("connected");
   return (await house.providers.get("store")!.append("events").position("mqtt:reader"))!;
@@ -151,6 +157,7 @@ Deno.test("D11.44 past the bound, a restart repeats records and skips none", asy
   for (const payload of ["b1", "b2"]) await client.expectPublish("events/b", payload);
   const { filterProgress } = await stored(house);
   assert.ok(JSON.stringify(filterProgress).length < 66_000);
+  assert.deepEqual(effectsOfLimits(house), ["records may be repeated"]);
 
   await using after = await house.killed();
   using back = await reader(after);
@@ -407,6 +414,20 @@ Deno.test("D11.42 the time does not end while a slow reader works its way to a S
   await house.time.pass(5_001);
   await subscribed(client, "events/d");
   await nothingMore(client);
+});
+
+Deno.test("D11.45 the log tells when too many topics have had a new record for a replay", async () => {
+  await using house = await House.open({ ...SITE, provider: "memory" });
+  await fill(house, "a1");
+  using client = await reader(house);
+  using writer = await house.client();
+  await subscribed(client, "events/#", 1, { retainHandling: 2 });
+  for (let n = 0; n <= 256; n++) await published(writer, `events/${n}`, "new");
+  await takenAll(client, 257);
+  assert.deepEqual(effectsOfLimits(house), []);
+  await subscribed(client, "events/a");
+  await nothingMore(client);
+  assert.deepEqual(effectsOfLimits(house), ["stored records may be skipped"]);
 });
 
 for (const written of [false, true]) {

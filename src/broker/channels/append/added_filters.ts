@@ -33,6 +33,7 @@ export class AddedFilters {
   /** True while an UNSUBSCRIBE is being stored. */
   removing = false;
   #liveTopics = 0;
+  #warned: Set<string> | undefined;
 
   constructor(private readonly cursor: SessionCursor, stored?: FilterProgress) {
     this.beginnings = new Beginnings(cursor.owner.context, this, stored?.beginnings);
@@ -94,6 +95,24 @@ export class AddedFilters {
       : Math.max(cursor.next, this.#history?.reached ?? 0);
     (this.#expected ??= new Map()).set(filter, { topics: subscription, backTo });
     this.#setStart(filter, start);
+    if (backTo === AT_THE_END) return;
+    if (this.#liveTopics > MOST_LIVE_TOPICS) this.#warnOfLimit("stored records may be skipped");
+    this.#warnIfOverflowed();
+  }
+
+  #warnIfOverflowed(): void {
+    if (this.#history?.overflowed) this.#warnOfLimit("records may be repeated");
+  }
+
+  #warnOfLimit(effect: string): void {
+    if ((this.#warned ??= new Set()).has(effect)) return;
+    this.#warned.add(effect);
+    const { context, session, channel } = this.cursor.owner;
+    context.log.warn("a reader's added filters are past a limit of their replay", {
+      client: session.clientId,
+      channel: channel.name,
+      effect,
+    });
   }
 
   #setStart(filter: string, start: Offset): void {
@@ -292,6 +311,8 @@ export class AddedFilters {
         ranges[0][0] >= history!.startOf(filter) && ranges.at(-1)![1] <= offset;
     };
     const beginnings = this.beginnings.toStore();
-    return { ...beginnings.length > 0 && { beginnings }, ...history?.toStore(isImplied) };
+    const stored = history?.toStore(isImplied);
+    this.#warnIfOverflowed();
+    return { ...beginnings.length > 0 && { beginnings }, ...stored };
   }
 }

@@ -39,6 +39,8 @@ export class FilterHistory {
   end: Offset = 0;
   /** How far the session had read before it went back. */
   reached: Offset = 0;
+  /** True once something was left out for lack of room, in memory or in storage. */
+  overflowed = false;
   readonly #starts = new Map<string, Offset>();
   readonly #passed = new Map<string, PassedTopics>();
   #passedBytes = 0;
@@ -88,7 +90,7 @@ export class FilterHistory {
       this.#passed.set(key, added);
       this.#passedBytes += FILTER_OBJECT_BYTES + key.length;
       if (filter !== "") this.#index?.add(filter, added, added);
-    }
+    } else this.overflowed = true;
   }
 
   /** Returns the first offset from `offset` on that was not noted as passed for just these topics. */
@@ -185,6 +187,8 @@ export class FilterHistory {
       this.#passed.values().filter((each) => each.ranges[0][0] < sureBelow && !isImplied(each))
         .map((each) => ({ ...each, ranges: within(each.ranges, 0, sureBelow) })),
     );
+    this.overflowed ||= room < 0 || sureBelow < Infinity ||
+      this.#acknowledged.size > MOST_STRETCHES;
     const acknowledged = ascending(this.#acknowledged).slice(0, MOST_STRETCHES);
     return {
       ...starts.length > 0 && { starts },

@@ -11,6 +11,7 @@ import { AppendCursor, type ReadChannel, type ReadSection } from "./cursor.ts";
 import type { OpenDeliveries } from "./open_deliveries.ts";
 
 export interface FilteredChannel extends ReadChannel {
+  readonly name: string;
   touches(filter: string): boolean;
   positionAt(offset: Offset, before?: ReaderPosition): ReaderPosition;
 }
