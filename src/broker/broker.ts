@@ -21,6 +21,7 @@ import { QueueChannel } from "./channels/queue/channel.ts";
 import { AddedChannels } from "./lifecycle/added_channels.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
+import { DelayedDeletions } from "./deletions/delayed_deletions.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
@@ -83,6 +84,7 @@ export class Broker {
   /** A reload adds channels and changes their retention. */
   readonly channelSettings = new Map<string, ChannelConfiguration>();
   readonly former: FormerChannels;
+  readonly deletions: DelayedDeletions;
 
   private constructor(
     readonly context: Context,
@@ -93,6 +95,7 @@ export class Broker {
     const provider = (name: string): Provider => providers.get(name)!;
     this.#providers = providers;
     this.former = new FormerChannels(providers, this.channelSettings);
+    this.deletions = new DelayedDeletions(context, configuration.storage);
     for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
     this.#sessionProvider = provider(configuration.session.storage);
     const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
@@ -297,6 +300,7 @@ export class Broker {
       await provider.sweepPositions(held, now, maxExpiry);
     }
     await this.sessions.positions.placeInNewChannels();
+    await this.deletions.lookAtRoom();
     await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
   }
@@ -376,6 +380,7 @@ export class Broker {
       if (channel.kind === "queue") this.#deps.queueChannels.push(channel);
     }
     addition?.route();
+    this.deletions.configure(next.storage);
     if (!changed) return;
     this.#sweeps.stop();
     this.#sweeps = new Sweeps(
@@ -455,6 +460,7 @@ export class Broker {
    */
   async close(step = PATIENTLY, lastWrites?: () => unknown): Promise<boolean> {
     let whole = true;
+    await step("delayed deletions", () => this.deletions.stop());
     await step("groups", () => this.groups.stop());
     await step("acknowledgements", () => this.context.drain.flush("departed"));
     await step("broadcasts", () => this.#broadcastLog.flush());

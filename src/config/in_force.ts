@@ -66,6 +66,7 @@ export function settingsInForce(
   take(broker.block("storage"), written.block("storage"), [
     "default_retention_period",
     "default_retention_bytes",
+    "delay_deletions",
   ]);
   take(broker.block("retained"), written.block("retained"), [
     "retention_period",

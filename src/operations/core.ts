@@ -3,6 +3,7 @@ import type { Channel } from "../broker/channels/channel.ts";
 import type { FormerChannels } from "../broker/channels/former/former_channels.ts";
 import type { ConsumerGroups } from "../broker/channels/groups/consumer_groups.ts";
 import type { Context } from "../broker/context.ts";
+import type { DelayedDeletions } from "../broker/deletions/delayed_deletions.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
 import type { Peers } from "../broker/peers/peers.ts";
 import type { Presence } from "../broker/presence/presence.ts";
@@ -20,6 +21,7 @@ export interface OperationsCore {
   readonly channels: readonly Channel[];
   readonly channelSettings: ReadonlyMap<string, ChannelConfiguration>;
   readonly former: FormerChannels;
+  readonly deletions: DelayedDeletions;
   readonly providers: ReadonlyMap<string, Provider>;
   readonly retained: LatestStore;
   readonly publisher: Publisher;

@@ -37,6 +37,13 @@ export type * from "./contract/transfer.ts";
 export type { Priority } from "./contract/priority.ts";
 export type { Flushes };
 
+/** Its methods run in the middle of a write, so they must not use the provider. */
+export interface WriteWatcher {
+  submitted(bytes: number): void;
+  /** A write has met the provider's `max_bytes` or a full disk. */
+  refusedForRoom(): void;
+}
+
 export interface Provider {
   readonly name: string;
   readonly kind: "memory" | "sqlite" | "postgresql";
@@ -67,6 +74,7 @@ export interface Provider {
   foundDamage?(error: string): void;
   /** Rises when the provider as a whole refuses a write, also at its `max_bytes`. */
   readonly refusedWrites: number;
+  writeWatcher?: WriteWatcher | undefined;
   /** True while the database has left a write unanswered for too long. */
   readonly stalled?: boolean;
   /** True while writes wait for a write lock that another program has held for seconds. */

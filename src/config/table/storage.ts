@@ -72,6 +72,14 @@ export const STORAGE_KEYS = [
       "channel sets its own `retention_bytes`.",
   },
   {
+    path: "broker.storage.delay_deletions",
+    kind: flag,
+    default: "false",
+    default2027: "true",
+    doc: "Whether the data that a changed configuration would delete is kept for a day of " +
+      "running, so that you can take a mistake back.",
+  },
+  {
     path: "broker.storage.providers",
     kind: { of: "named", noun: "provider", include: true },
     required: true,

@@ -167,6 +167,7 @@ export class Services {
     yield* problemsOf(this.#warnings);
     yield* this.#broker?.peers.gateways.problems() ?? [];
     yield* this.#broker?.former.problems() ?? [];
+    yield* this.#broker?.deletions.problems() ?? [];
     yield* this.features.ingest?.opened?.problems() ?? [];
   }
 

@@ -19,6 +19,7 @@ import {
   type SessionStore,
   StorageFailure,
   type StoreSpec,
+  type WriteWatcher,
 } from "../contract.ts";
 import { emptyStore } from "../paging/emptying.ts";
 import { GarbledStates } from "../contract/garbled_state.ts";
@@ -118,6 +119,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   /** True from a failed transaction until the next successful commit. */
   failing = false;
   refusedWrites = 0;
+  writeWatcher: WriteWatcher | undefined;
   readonly #additions = new Serial();
 
   readonly pulledBack: PulledBackPosition[] = [];
@@ -318,6 +320,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   }
 
   submit(entry: PublishEntry): void {
+    this.writeWatcher?.submitted(entry.bytes);
     this.opened().writes.submit(entry);
   }
   commitDeferred(): Promise<void> {

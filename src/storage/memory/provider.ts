@@ -16,6 +16,7 @@ import {
   type SessionStore,
   StorageFailure,
   type StoreSpec,
+  type WriteWatcher,
 } from "../contract.ts";
 import { emptyStore } from "../paging/emptying.ts";
 import { GarbledStates } from "../contract/garbled_state.ts";
@@ -64,6 +65,7 @@ interface MemoryProviderOptions {
 export class MemoryProvider implements Provider {
   readonly kind = "memory";
   refusedWrites = 0;
+  writeWatcher: WriteWatcher | undefined;
   readonly name: string;
   readonly log: Log;
   readonly accepting = true;
@@ -268,6 +270,7 @@ export class MemoryProvider implements Provider {
 
   /** Stores a publish synchronously, and calls `entry.settled` before returning. */
   submit(entry: PublishEntry): void {
+    this.writeWatcher?.submitted(entry.bytes);
     // This provider has no AMQP or ingest store, so rows of those kinds never arrive here.
     const release = entry.rows[0]?.kind === "release" ? entry.rows[0] : undefined;
     const rows = (release === undefined ? entry.rows : entry.rows.slice(1)) as readonly RecordRow[];
@@ -334,6 +337,7 @@ export class MemoryProvider implements Provider {
     const ofReserve = isOfAlerts ? alertsShareOf(this.options.reserveBytes) : 0;
     if (this.#count.charge(growth, freed, ofReserve)) return undefined;
     this.refusedWrites++;
+    this.writeWatcher?.refusedForRoom();
     return new StorageFailure("full", `storage provider ${this.name} is full`);
   }
 

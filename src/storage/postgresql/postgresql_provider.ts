@@ -239,8 +239,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       timers,
       answerable: (tell) => this.#afterSending(() => tell(undefined)),
       committed: () => this.failing = false,
-      failed: ({ text, decided }) => {
+      failed: ({ kind, text, decided }) => {
         this.refusedWrites++;
+        if (kind === "full") this.writeWatcher?.refusedForRoom();
         if (!decided) this.notWritten(text);
       },
       thrown: (error) => this.untold(error),

@@ -1,0 +1,177 @@
+/**
+ * Holds back what a changed configuration would delete, for a day of running. It keeps the time, shows
+ * the problem, and decides when a wait ends. The owner of the data stores the wait and deletes.
+ */
+import type { StorageConfiguration } from "../../config/configuration.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { type ProblemWarning, warning } from "../../platform/problem.ts";
+import { counted } from "../../platform/text/counted.ts";
+import { RunningCountdown } from "../../platform/time/running_time.ts";
+import type { Provider } from "../../storage/contract.ts";
+import type { Context } from "../context.ts";
+import { type BoundedRoom, RoomWatch } from "./room_watch.ts";
+
+export const DELETION_DELAY_MS = 86_400_000;
+
+const HOUR_MS = 3_600_000;
+
+/** How long a start waits to learn whether a disk is full. */
+const DISK_WAIT_MS = 2_000;
+
+export interface DelayedDeletion {
+  /** Names the wait in its problem and in the action `delete-now`, such as `channel:events`. */
+  readonly subject: string;
+  readonly provider: Provider;
+  /**
+   * Completes "A changed configuration will delete", without topics. Undefined while nothing would be
+   * deleted, and there is then no problem. It must not use storage.
+   */
+  loses(): string | undefined;
+  /** The room below a `max_bytes` other than the provider's. */
+  room?(): BoundedRoom | undefined;
+  /** Stores the time that is left. It is called now and then, and at a stop. */
+  checkpoint(leftMs: number): Promise<void>;
+  /** Deletes the data, or lets retention do so, and removes the stored wait. */
+  end(): Promise<void>;
+}
+
+interface RunningWait {
+  readonly deletion: DelayedDeletion;
+  readonly countdown: RunningCountdown;
+}
+
+type WaitEnd = "time" | "operator" | "room" | "switched_off";
+
+export class DelayedDeletions {
+  readonly #waits = new Map<string, RunningWait>();
+  readonly #watches = new Map<Provider, RoomWatch>();
+  #stopped = false;
+
+  constructor(private readonly context: Context, private storage: StorageConfiguration) {}
+
+  /** If false, owners delete at once, also what an earlier run has left waiting. */
+  get isOn(): boolean {
+    return this.storage.delayDeletions;
+  }
+
+  configure(storage: StorageConfiguration): void {
+    this.storage = storage;
+    if (this.isOn) return;
+    for (const { deletion } of this.#waits.values()) this.#endUnasked(deletion, "switched_off");
+  }
+
+  /** Begins or continues a wait, in place of any other of its subject. It stores nothing. */
+  begin(deletion: DelayedDeletion, leftMs = DELETION_DELAY_MS): void {
+    if (this.#stopped) return;
+    const { subject, provider } = deletion;
+    this.#waits.get(subject)?.countdown.stop();
+    const countdown = new RunningCountdown(
+      this.context,
+      Math.min(leftMs, DELETION_DELAY_MS),
+      (left) => left > 0 ? this.#checkpoint(deletion, left) : this.#endUnasked(deletion, "time"),
+    );
+    this.#waits.set(subject, { deletion, countdown });
+    if (!this.#watches.has(provider)) {
+      const settings = this.storage.providers.get(provider.name)!;
+      const look = () => this.#endIfShort(provider);
+      this.#watches.set(provider, new RoomWatch(provider, settings, this.context, look));
+    }
+    const deletes = deletion.loses();
+    if (deletes === undefined) return;
+    this.context.log.warn("a changed configuration will delete data after a wait", {
+      subject,
+      deletes,
+      left_ms: countdown.leftMs,
+    });
+  }
+
+  /** Forgets a wait without a call to its owner, as when the change is taken back. */
+  cancel(subject: string): void {
+    const wait = this.#waits.get(subject);
+    if (wait === undefined) return;
+    wait.countdown.stop();
+    this.#waits.delete(subject);
+    const { provider } = wait.deletion;
+    if (this.#waits.values().some(({ deletion }) => deletion.provider === provider)) return;
+    this.#watches.get(provider)?.stop();
+    this.#watches.delete(provider);
+  }
+
+  /** Returns undefined if the subject does not wait. */
+  leftMs(subject: string): number | undefined {
+    return this.#waits.get(subject)?.countdown.leftMs;
+  }
+
+  /**
+   * Returns false if the subject does not wait.
+   * @throws StorageFailure
+   */
+  async deleteNow(subject: string): Promise<boolean> {
+    const wait = this.#waits.get(subject);
+    if (wait !== undefined) await this.#end(wait.deletion, "operator");
+    return wait !== undefined;
+  }
+
+  /** Ends the waits in full storage, so that the sweeps of a start free it for the first client. */
+  async lookAtRoom(): Promise<void> {
+    const looks = Array.from(this.#watches.values(), (watch) => watch.lookSoon());
+    if (looks.length > 0) await endsWithin(Promise.all(looks), DISK_WAIT_MS, this.context.timers);
+  }
+
+  *problems(): Iterable<ProblemWarning> {
+    for (const [subject, { deletion, countdown: { leftMs } }] of this.#waits) {
+      const what = deletion.loses();
+      if (what === undefined) continue;
+      const left = leftMs > HOUR_MS
+        ? counted(Math.round(leftMs / HOUR_MS), "hour")
+        : counted(Math.ceil(leftMs / 60_000), "minute");
+      const text = `A changed configuration will delete ${what}. That happens in ${left} of ` +
+        "running, or sooner if storage fills up. To keep them, take the change back";
+      yield { ...warning("delayed_deletion", subject, text), alert: {} };
+    }
+  }
+
+  /** Stores the time that is left of each wait. No wait ends afterwards. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    const waits = [...this.#waits.values()];
+    for (const { deletion } of waits) this.cancel(deletion.subject);
+    await Promise.all(waits.map((each) => this.#checkpoint(each.deletion, each.countdown.leftMs)));
+  }
+
+  #endIfShort(provider: Provider): void {
+    const watch = this.#watches.get(provider);
+    for (const { deletion } of this.#waits.values()) {
+      if (deletion.provider !== provider || !watch?.isShort(deletion.room?.())) continue;
+      this.#endUnasked(deletion, "room");
+    }
+  }
+
+  #end(deletion: DelayedDeletion, cause: WaitEnd): Promise<void> {
+    const { log } = this.context;
+    const { subject } = deletion;
+    const deletes = deletion.loses();
+    this.cancel(subject);
+    if (cause === "room" && deletes !== undefined) {
+      log.warn("storage is nearly full, so a deletion waits no longer", { subject, deletes });
+    } else log.info("a deletion waits no longer", { subject, cause });
+    return deletion.end();
+  }
+
+  #endUnasked(deletion: DelayedDeletion, cause: WaitEnd): void {
+    this.#end(deletion, cause).catch((error) => this.failed(deletion.provider, error));
+  }
+
+  #checkpoint(deletion: DelayedDeletion, leftMs: number): Promise<void> {
+    return deletion.checkpoint(leftMs).catch((error) => this.failed(deletion.provider, error));
+  }
+
+  /** Logs a failed read or write of a wait. */
+  failed({ name }: Provider, error: unknown): void {
+    this.context.log.warn("cannot read or store which deletions wait", {
+      provider: name,
+      error: errorText(error),
+    });
+  }
+}
