@@ -7,6 +7,7 @@ import { plotSection, type Problem, statusFeed } from "../plots.ts";
 import { type Query, state, withQuery } from "../state.ts";
 import { badge, figure, type List, listSection, words } from "../table.ts";
 import { firingAlerts } from "./alerts.ts";
+import { deleteNowButton } from "./delayed_deletion.ts";
 import { memorySections } from "./memory.ts";
 import { copyButtons } from "./missing_file.ts";
 import { recentTopics } from "./topics.ts";
@@ -34,6 +35,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     suspended_binding: ["queues", { "suspended.filter": name }],
     control_character: ["topics", { topic: name }],
     former_channel: ["channels"],
+    delayed_deletion: [/^(table|rollup):/.test(subject) ? "tables" : "channels"],
     users: ["users"],
     certificate: ["refused"],
     login_back_end: ["refused"],
@@ -76,6 +78,7 @@ function problemLines(): Content {
         h("span", null, text),
       ),
       kind === "edits_file" && copyButtons(),
+      kind === "delayed_deletion" && deleteNowButton(problem),
     );
   });
 }

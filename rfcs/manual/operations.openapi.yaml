@@ -1600,6 +1600,25 @@ paths:
         "202": {$ref: "#/components/responses/Done"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/delete-now:
+    post:
+      tags: [actions]
+      summary: End the wait of what a changed configuration deletes.
+      description: >-
+        The subject is that of a problem of the kind delayed_deletion, such as channel:events. The deletion may go on after the answer.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [subject]
+              properties: {subject: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/actions/purge-jobs:
     post:
       tags: [actions]

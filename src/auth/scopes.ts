@@ -29,6 +29,7 @@ export const ACTION_NAMES = [
   "delete-retained",
   "dismiss-device",
   "drop-channel",
+  "delete-now",
 ] as const;
 
 export const MESSAGES = "/v1/operations/messages";

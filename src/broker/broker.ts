@@ -21,6 +21,7 @@ import { QueueChannel } from "./channels/queue/channel.ts";
 import { AddedChannels } from "./lifecycle/added_channels.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
+import { AppliedLimits } from "./deletions/applied_limits.ts";
 import { DelayedDeletions } from "./deletions/delayed_deletions.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
@@ -74,6 +75,9 @@ export class Broker {
   readonly waiting = new Map<Provider, WaitingRows>();
   readonly #broadcastLog: BroadcastLog;
   #sweeps: Sweeps;
+  /** The configuration with the limits that the sweeps go by. */
+  #swept: Configuration;
+  #isSweeping = false;
   readonly #wills: Wills;
   readonly #deps: LifecycleDependencies;
   readonly #providers: ReadonlyMap<string, Provider>;
@@ -85,6 +89,7 @@ export class Broker {
   readonly channelSettings = new Map<string, ChannelConfiguration>();
   readonly former: FormerChannels;
   readonly deletions: DelayedDeletions;
+  readonly limits = new AppliedLimits();
 
   private constructor(
     readonly context: Context,
@@ -227,16 +232,8 @@ export class Broker {
       broadcast.forget();
       for (const session of this.sessions.registry.ofUser(user)) session.permissionsChanged();
     });
-    this.#sweeps = new Sweeps(
-      context,
-      configuration,
-      this.#channels,
-      retained,
-      retainedProvider,
-      this.sessions,
-      undefined,
-      (topic) => this.routes.isCertificate(topic),
-    );
+    this.#swept = configuration;
+    this.#sweeps = this.#newSweeps();
   }
 
   /** The number of broadcasts that are still owed. Messages in channels are not counted. */
@@ -301,6 +298,7 @@ export class Broker {
     }
     await this.sessions.positions.placeInNewChannels();
     await this.deletions.lookAtRoom();
+    this.#isSweeping = true;
     await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
   }
@@ -358,22 +356,13 @@ export class Broker {
 
   /** All changes take effect together, in one event-loop turn. */
   reconfigure(next: Configuration, addition: AddedChannels | undefined): void {
-    let changed = next.retained.retentionPeriodMs !== this.configuration.retained.retentionPeriodMs;
     if (next.retained.qos0CommitIntervalMs !== this.configuration.retained.qos0CommitIntervalMs) {
       void this.commitWaiting();
     }
     this.configuration = next;
     this.publisher.direct.configure(next.session.storeAfterMs);
     this.severalIdentifiers.configure(next.mqtt.singleIdentifierFor);
-    for (const settings of next.channels) {
-      const before = this.channelSettings.get(settings.name);
-      if (isDeepStrictEqual(before, settings)) continue;
-      changed = true;
-      this.channelSettings.set(settings.name, settings);
-      const channel = this.routes.channel(settings.name);
-      if (channel?.kind === "append" && settings.type === "append") channel.setPolicy(settings);
-      if (channel?.kind === "latest" && settings.type === "latest") channel.policy = settings;
-    }
+    for (const settings of next.channels) this.channelSettings.set(settings.name, settings);
     for (const { channel } of addition?.placements ?? []) {
       this.#channels.push(channel);
       if (channel.kind === "append") this.#deps.appendChannels.push(channel);
@@ -381,19 +370,39 @@ export class Broker {
     }
     addition?.route();
     this.deletions.configure(next.storage);
-    if (!changed) return;
+    this.applyLimits();
+  }
+
+  /** Makes the channels and the sweeps go by `limits`. */
+  applyLimits(): void {
+    const { channels, retained } = this.#swept;
+    const before = new Map(channels.map((settings) => [settings.name, settings]));
+    const next = this.#swept = this.limits.inCore(this.configuration);
+    const changed = next.channels.filter((each) => !isDeepStrictEqual(before.get(each.name), each));
+    if (changed.length === 0 && next.retained.retentionPeriodMs === retained.retentionPeriodMs) {
+      return;
+    }
+    for (const settings of changed) {
+      const channel = this.routes.channel(settings.name);
+      if (channel?.kind === "append" && settings.type === "append") channel.setPolicy(settings);
+      if (channel?.kind === "latest" && settings.type === "latest") channel.policy = settings;
+    }
     this.#sweeps.stop();
-    this.#sweeps = new Sweeps(
+    this.#sweeps = this.#newSweeps();
+    if (this.#isSweeping) void this.#sweeps.start();
+  }
+
+  #newSweeps(): Sweeps {
+    return new Sweeps(
       this.context,
-      next,
+      this.#swept,
       this.#channels,
       this.#retained,
-      this.#providers.get(next.retained.storage)!,
+      this.#providers.get(this.#swept.retained.storage)!,
       this.sessions,
-      this.#sweeps,
+      this.#isSweeping ? this.#sweeps : undefined,
       (topic) => this.routes.isCertificate(topic),
     );
-    void this.#sweeps.start();
   }
 
   async commitWaiting(): Promise<void> {
@@ -438,6 +447,7 @@ export class Broker {
 
   /** Call it after the listeners have stopped accepting connections. */
   async stopSessions(step = PATIENTLY): Promise<void> {
+    this.#isSweeping = false;
     this.#sweeps.stop();
     for (const each of this.waiting.values()) each.stop();
     await step("broadcasts", () => this.publisher.direct.stop());

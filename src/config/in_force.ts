@@ -6,7 +6,13 @@ import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
 import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
-import { columnsOf, type IngestTable, type Rollup, tablesByName } from "./ingest/table.ts";
+import {
+  columnsOf,
+  type IngestTable,
+  type Rollup,
+  tablesByName,
+  withoutRetention,
+} from "./ingest/table.ts";
 import { routedTables } from "./resolve/alerts.ts";
 import { Block, rulesIn, Settings } from "./settings.ts";
 
@@ -92,12 +98,7 @@ export function settingsInForce(
 
 /** Ignores the retention periods. */
 export function isSameTable(one: IngestTable, other: IngestTable): boolean {
-  const shape = (table: IngestTable) => ({
-    ...table,
-    retentionPeriodMs: undefined,
-    rollups: table.rollups?.map((rollup) => ({ ...rollup, retentionPeriodMs: undefined })),
-  });
-  return isDeepStrictEqual(shape(one), shape(other));
+  return isDeepStrictEqual(withoutRetention(one), withoutRetention(other));
 }
 
 /** Returns true if `next` has at most more columns, more rollups, and other values in its rollups. */

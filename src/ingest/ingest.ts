@@ -1,7 +1,14 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Context } from "../broker/context.ts";
+import { AppliedLimits } from "../broker/deletions/applied_limits.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
 import type { IngestConfiguration, IngestRoute } from "../config/configuration.ts";
-import { type IngestTable, tablesByName, timeColumnOf } from "../config/ingest/table.ts";
+import {
+  type IngestTable,
+  tablesByName,
+  timeColumnOf,
+  withoutRetention,
+} from "../config/ingest/table.ts";
 import { appended } from "../platform/collections/appended.ts";
 import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -62,6 +69,9 @@ export class Ingest implements Copying {
   /** Keeps a QoS 2 message that was heard early from being judged again at its PUBREL. */
   readonly #heard = new WeakSet<BorrowedMessage>();
   #retention: IngestRetention;
+  /** What retention and the rollups go by. */
+  #applied: IngestConfiguration;
+  #isRunning = false;
   #routes = new SubscriptionTree<OrderedRoute, number>();
 
   constructor(
@@ -70,8 +80,9 @@ export class Ingest implements Copying {
     private readonly context: Context,
     readonly waiting: WaitingRows,
     temporaryFolder?: string,
+    private readonly limits = new AppliedLimits(),
   ) {
-    const { tables } = configuration;
+    const { tables } = this.#applied = configuration;
     this.store = provider.ingest();
     this.tables = tables.map((table, i) => this.#countsOf(table, i));
     this.maintenance = new IngestMaintenance(
@@ -175,7 +186,7 @@ export class Ingest implements Copying {
     const configured = tablesByName(next.tables);
     // Rows name their table by its index, so the tables keep the order that the provider has.
     const tables = this.store.tables.map((table) =>
-      configured.get(table.name) ?? { ...table, retentionPeriodMs: undefined }
+      configured.get(table.name) ?? withoutRetention(table)
     );
     return () => {
       for (const [i, table] of tables.entries()) {
@@ -184,11 +195,28 @@ export class Ingest implements Copying {
       }
       void this.waiting.commit();
       this.#use(routes, next);
-      this.maintenance.reconfigure({ ...next, tables });
-      const earlier = this.#retention;
-      this.#retention = this.#retentionOf({ ...next, tables });
-      this.#retention.takeOver(earlier);
+      this.#retainBy(this.#withLimits({ ...next, tables }));
     };
+  }
+
+  /** Call it when the applied limits have changed without a reload. */
+  applyLimits(): void {
+    const next = this.#withLimits(this.#applied);
+    if (!isDeepStrictEqual(next.tables, this.#applied.tables)) this.#retainBy(next);
+  }
+
+  #withLimits(next: IngestConfiguration): IngestConfiguration {
+    return { ...next, tables: next.tables.map((table) => this.limits.inTable(table)) };
+  }
+
+  #retainBy(next: IngestConfiguration): void {
+    const earlier = this.#retention;
+    this.#applied = next;
+    this.maintenance.adopt(next);
+    this.#retention = this.#retentionOf(next);
+    if (!this.#isRunning) return;
+    this.maintenance.start();
+    this.#retention.takeOver(earlier);
   }
 
   /** Loads the payload decoders of the routes. Call it before the first publish. */
@@ -209,6 +237,8 @@ export class Ingest implements Copying {
   }
 
   start(): void {
+    this.applyLimits();
+    this.#isRunning = true;
     this.maintenance.start();
     this.#retention.start();
   }
@@ -231,6 +261,7 @@ export class Ingest implements Copying {
   }
 
   stop(): void {
+    this.#isRunning = false;
     for (const rows of this.#undatedRows) rows.stop();
     this.waiting.stop();
     this.maintenance.stop();

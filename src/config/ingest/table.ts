@@ -116,3 +116,9 @@ export function tablesByName<T extends Pick<IngestTable, "name">>(
 ): Map<string, T> {
   return new Map(tables.map((table) => [table.name, table]));
 }
+
+/** Returns a table that keeps all its rows and figures. */
+export function withoutRetention(table: IngestTable) {
+  const rollups = table.rollups?.map((rollup) => ({ ...rollup, retentionPeriodMs: undefined }));
+  return { ...table, retentionPeriodMs: undefined, rollups };
+}

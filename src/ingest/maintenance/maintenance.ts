@@ -69,11 +69,14 @@ export class IngestMaintenance {
     private readonly temporaryFolder?: string,
   ) {
     this.#idle = new IdleTables(store);
-    this.#adopt(configuration);
+    this.adopt(configuration);
   }
 
-  /** Creates the new rollups, and updates the others' filters, values and retention periods. */
-  #adopt({ tables, routes }: IngestConfiguration): void {
+  /**
+   * Creates the new rollups, and updates the others' filters, values and retention periods. New tables
+   * must come after the existing ones. Call `start` afterwards.
+   */
+  adopt({ tables, routes }: IngestConfiguration): void {
     const byTable = Map.groupBy(routes, ({ table }) => table);
     for (const [i, table] of tables.entries()) {
       const filters = (byTable.get(table.name) ?? []).map(({ filter }) => filter);
@@ -90,12 +93,6 @@ export class IngestMaintenance {
         return kept;
       });
     }
-  }
-
-  /** In `configuration`, new tables must come after the existing ones. */
-  reconfigure(configuration: IngestConfiguration): void {
-    this.#adopt(configuration);
-    this.start();
   }
 
   start(): void {

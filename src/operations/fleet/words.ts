@@ -11,6 +11,7 @@ const WORDS = new Map(Object.entries({
   bridge_loss: "Bridge % has lost acknowledged records in the last hour, before it could send them",
   certificate: "The certificate % is unusable, has expired, or expires soon",
   dead_letters: "Queue % has dead letters: jobs that have failed or expired",
+  delayed_deletion: "A changed configuration will delete data of % within a day",
   disk: "Storage % or its disk is full, or nearly full",
   dropped: "Messages for its subscribers were dropped in the last hour",
   duplicate_gateway: "Several gateways that bridge to it use one client id",

@@ -217,6 +217,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
         done(1);
       },
     },
+    "delete-now": onOne("delayed deletion", ["subject"], (it) => broker.deletions.deleteNow(it)),
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], async (id) => {
       const hadSession = await forgetSession(broker.sessions, id);

@@ -2,7 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { Broker } from "../../broker/broker.ts";
 import type { AddedChannels } from "../../broker/lifecycle/added_channels.ts";
 import { growsInto, isSameTable } from "../../config/in_force.ts";
-import { tablesByName } from "../../config/ingest/table.ts";
+import { tablesByName, withoutRetention } from "../../config/ingest/table.ts";
+import type { PreparedReload } from "../../config/prepared_reload.ts";
+import type { RetentionChanges } from "../deletions/retention_changes.ts";
 import type { IngestService } from "../services/ingest.ts";
 import { leavingChannels, logFormerChannels } from "../warnings/former_channels.ts";
 import type { Prepare } from "./reload.ts";
@@ -61,7 +63,7 @@ export function reloadIngest(
       if (running !== undefined) return void (apply = await running.prepare(broker(), next));
       const tables = provider.ingest().tables.map((table) =>
         next.tables.find(({ name }) => name === table.name) ??
-          { ...table, retentionPeriodMs: undefined }
+          withoutRetention(table)
       );
       const first = new (await import("../services/ingest.ts")).IngestService(
         { ...next, tables },
@@ -75,5 +77,35 @@ export function reloadIngest(
       };
     };
     return { open, apply: () => apply(), report() {} };
+  };
+}
+
+/**
+ * Joins the parts that start retention. Their limits are judged once they have opened their data, and
+ * are set before they apply anything.
+ */
+export function reloadWithLimits(changes: () => RetentionChanges, ...parts: Prepare[]): Prepare {
+  return async (now, next, isConfirmed) => {
+    const steps: PreparedReload[] = [];
+    for (const prepare of parts) steps.push(await prepare(now, next));
+    let setLimits: () => void;
+    let stored: Promise<void>;
+    return {
+      async open() {
+        for (const step of steps) await step.open?.();
+        setLimits = await changes().prepare(next, isConfirmed);
+      },
+      apply() {
+        setLimits();
+        for (const step of steps) step.apply();
+        stored = changes().store();
+      },
+      async enforce(log) {
+        await Promise.all([stored, ...steps.map((step) => step.enforce?.(log))]);
+      },
+      report(log) {
+        for (const step of steps) step.report(log);
+      },
+    };
   };
 }

@@ -29,11 +29,13 @@ const SEEMS_TO_NEED_A_RESTART = /^(channels|ingest|broker\.storage)\.|(peer|prox
  *
  * @param now the whole new configuration, as read from the file
  * @param next the new configuration without the changes that need a restart
+ * @param isConfirmed true if the page has asked whether the change may delete rows
  * @throws Error with one sentence naming the file or the listener; the component is then unchanged
  */
 export type Prepare = (
   now: Configuration,
   next: Configuration,
+  isConfirmed?: boolean,
 ) => PreparedReload | Promise<PreparedReload>;
 
 export interface RunningSettings {

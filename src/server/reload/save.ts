@@ -67,7 +67,7 @@ export async function save(
   await using staged = new StagedFile(file);
   await staged.write(bytes).catch(unwritten);
   const steps: PreparedReload[] = [];
-  for (const prepare of parts) steps.push(await prepare(now.configuration, next));
+  for (const prepare of parts) steps.push(await prepare(now.configuration, next, mayDeleteRows));
   for (const step of steps) await step.open?.().catch(failure("the database refused the change"));
   await staged.rename().catch(unwritten);
 

@@ -36,6 +36,7 @@ export class IngestService {
       broker.context,
       broker.waiting.get(providers.get(storage)!)!,
       temporaryFolder,
+      broker.limits,
     );
     await this.#ingest.loadRoutes();
   }

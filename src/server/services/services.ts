@@ -22,6 +22,7 @@ import type { BoundAddresses } from "../banner.ts";
 import type { BridgeService } from "./bridges.ts";
 import { CertificateWatch } from "./certificates.ts";
 import type { ProcessContext } from "../context.ts";
+import { RetentionChanges } from "../deletions/retention_changes.ts";
 import { hasEarlierStore } from "../earlier_store.ts";
 import type { HttpService } from "./http.ts";
 import { Identities } from "../identities.ts";
@@ -33,7 +34,7 @@ import { SparkplugSwitch } from "./sparkplug_switch.ts";
 import { type Prepare, reloadListener, reloadLogLevel } from "../reload/reload.ts";
 import type { ReloadParts, Reloads } from "../reload/reloads.ts";
 import { reloadBridges } from "../reload/bridges.ts";
-import { reloadChannels, reloadIngest } from "../reload/data.ts";
+import { reloadChannels, reloadIngest, reloadWithLimits } from "../reload/data.ts";
 import { problemsOf, type SettingWarning } from "../warnings/settings.ts";
 import type { Recovery } from "../../storage/damage/recovery/recovery.ts";
 
@@ -62,9 +63,10 @@ export class Services {
   readonly #presence: PresenceSwitch;
   readonly #alerts: AlertsSwitch;
   readonly #sparkplug: SparkplugSwitch;
-  /** `join` sets these two. A reload runs only after the broker is open. */
+  /** `join` sets these three. A reload runs only after the broker is open. */
   #broker!: Broker;
   #problems!: ProblemList;
+  #retention!: RetentionChanges;
   #reloads: Reloads | undefined;
   #warnings: readonly SettingWarning[] = [];
 
@@ -109,13 +111,13 @@ export class Services {
   reloadParts(): ReloadParts {
     const { features, features: { amqp, http, operations } } = this;
     const broker = () => this.#broker;
+    const retention = () => this.#retention;
     const tables = reloadIngest(broker, () => features.ingest, (made) => features.ingest = made);
     const all: Prepare[] = [
       ...this.mqtt.map(reloadListener),
       ...operations === undefined ? [] : [() => operations.reread()],
       // The channels are applied before the permissions, which may name them.
-      reloadChannels(broker),
-      tables,
+      reloadWithLimits(retention, reloadChannels(broker), tables),
       reloadBridges(broker, () => features.bridges, (service) => features.bridges = service),
       (_now, next) => this.identities.reread(next),
       ...amqp === undefined ? [] : [() => amqp.reread()],
@@ -130,7 +132,7 @@ export class Services {
     ];
     return {
       all,
-      ofEdits: [tables, this.#alerts.reload],
+      ofEdits: [reloadWithLimits(retention, tables), this.#alerts.reload],
       provider: (name) => this.#broker.providers.get(name),
       timers: this.context.timers,
     };
@@ -175,6 +177,11 @@ export class Services {
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { operations, bridges, ingest, amqp } = this.features;
     this.#broker = broker;
+    this.#retention = new RetentionChanges(
+      broker,
+      () => this.features.ingest?.opened?.applyLimits(),
+    );
+    await this.#retention.start(this.configuration);
     this.#problems = new ProblemList(broker, this.configuration, () => this.#ownProblems());
     const findings = new OwnFindings(broker, this.#problems, () => ({
       bridges: this.features.bridges?.reports() ?? [],

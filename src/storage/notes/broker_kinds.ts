@@ -101,6 +101,26 @@ export const RETENTION_MARKS = noteKind({
   effect: "the retention of undated data begins again",
 });
 
+const limits = fields({}, {
+  retentionPeriodMs: count,
+  retentionBytes: count,
+  deletionRetentionPeriodMs: count,
+});
+
+/**
+ * The retention of a provider's data, by subjects such as `channel:events`. `wait` has the narrower
+ * limits of the file, and the time of running until they apply.
+ */
+export const APPLIED_LIMITS = noteKind({
+  store: "$saguin/limits",
+  topics: /^applied$/,
+  shape: mapOf(fields({ applied: limits }, {
+    wait: fields({ wanted: limits, leftMs: count }),
+    isFormer: flag,
+  })),
+  effect: "the age of the data has to show whether a retention was shortened",
+});
+
 /** The Unix time in ms before which the deleted undated rows of a table had arrived. */
 export const UNDATED_DELETION = noteKind({
   store: "$saguin/undated-deletions",

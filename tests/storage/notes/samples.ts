@@ -163,6 +163,14 @@ export const SAMPLES: readonly Sample[] = [
   samples(broker.RETENTION_MARKS, "log", [[12, `${MS}000000`]]),
   samples(DELETED_TIMES, "log", { floor: 4, at: 9, latest: 7, unknown: 0, checksum: 226343350 }),
   samples(broker.UNDATED_DELETION, "climate", MS),
+  samples(broker.APPLIED_LIMITS, "applied", {
+    "retained": { applied: {} },
+    "channel:state": { applied: { deletionRetentionPeriodMs: 1000 }, isFormer: true },
+    "channel:log": {
+      applied: { retentionPeriodMs: 9000, retentionBytes: 4096 },
+      wait: { wanted: { retentionPeriodMs: 1000, retentionBytes: 4096 }, leftMs: 500 },
+    },
+  }),
   samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }, {
     marks: "5c2e91aa",
     end: 2,

@@ -1,0 +1,35 @@
+/** Compares retention limits, and puts them into words. */
+import type { LimitName, RetentionLimits } from "../../broker/deletions/applied_limits.ts";
+import { writeDuration, writeSize } from "../../config/values/units.ts";
+import { counted } from "../../platform/text/counted.ts";
+import type { LimitedData } from "./limited_data.ts";
+
+const UNITS: Record<string, string> = { s: "second", m: "minute", h: "hour", d: "day" };
+
+export function namesOf(limits: RetentionLimits): LimitName[] {
+  return Object.keys(limits) as LimitName[];
+}
+
+/** Returns the limits that keep less in `wanted` than in `earlier`. */
+export function narrowed(wanted: RetentionLimits, earlier: RetentionLimits): LimitName[] {
+  return namesOf(wanted).filter((name) => (wanted[name] ?? Infinity) < (earlier[name] ?? Infinity));
+}
+
+/** Returns `wanted` with some of its limits taken from `earlier`. */
+export function widened(
+  wanted: RetentionLimits,
+  names: readonly LimitName[],
+  earlier: RetentionLimits = {},
+): RetentionLimits {
+  return { ...wanted, ...Object.fromEntries(names.map((name) => [name, earlier[name]])) };
+}
+
+/** It spells the unit out, because whoever wrote `6m` may have meant months. */
+export function lossInWords(data: LimitedData, limit: LimitName): string {
+  const value = data.wanted[limit]!;
+  const things = data.things(limit);
+  if (limit === "retentionBytes") return `the oldest ${things} beyond ${writeSize(value)}`;
+  const period = writeDuration(value)
+    .replace(/^(\d+)([smhd])$/, (_all, count, unit) => counted(Number(count), UNITS[unit]));
+  return `the ${things} that are older than ${period}`;
+}
