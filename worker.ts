@@ -22,8 +22,9 @@ if (isStorageWorker(role)) {
 } else if (role === BACKUP_WORKER) {
   const scope = globalThis as unknown as Worker;
   scope.onmessage = async ({ data }) => {
-    const { answerBackup } = await import("./src/storage/backup/worker.ts");
-    await answerBackup(data, scope);
+    const { answerBackup, answerSurvey } = await import("./src/storage/backup/worker.ts");
+    if ("backups" in data) answerSurvey(data, scope);
+    else await answerBackup(data, scope);
   };
 } else if (role === SALVAGE_WORKER) {
   const scope = globalThis as unknown as Worker;

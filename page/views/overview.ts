@@ -1,7 +1,7 @@
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { maySave } from "../edits.ts";
-import { bytes } from "../figures.ts";
+import { bytes, duration } from "../figures.ts";
 import { pinnedPlots } from "../plot/pins.ts";
 import { plotSection, type Problem, statusFeed } from "../plots.ts";
 import { type Query, state, withQuery } from "../state.ts";
@@ -73,7 +73,8 @@ function problemLines(): Content {
       { key: kind + subject },
       h(
         "a",
-        { href: `#${withQuery(...remedyOf(problem))}` },
+        // The command in this text must be selectable, which a link's text is not.
+        kind === "missing_database" ? null : { href: `#${withQuery(...remedyOf(problem))}` },
         badge(severity, severity === "critical" ? "bad" : "warn"),
         h("span", null, text),
       ),
@@ -124,6 +125,16 @@ interface ProviderRow {
   readonly unflushed_seconds: number;
   readonly errors: number;
   readonly flush_failing: boolean;
+  /** These are absent without scheduled backups. */
+  readonly backup_file?: string | null;
+  readonly backup_age_seconds?: number | null;
+  readonly backup_failing?: boolean;
+}
+
+function lastBackup({ type, backup_file: file, backup_age_seconds: age }: ProviderRow): string {
+  if (file === undefined) return type === "sqlite" ? "not set up" : "–";
+  if (file === null) return "none yet";
+  return typeof age === "number" ? `${duration(age)} ago` : "age unknown";
 }
 
 const PROVIDERS: List<ProviderRow> = {
@@ -141,6 +152,11 @@ const PROVIDERS: List<ProviderRow> = {
     }),
     figure(undefined, "Limit", { show: (row) => bytes(row.max_bytes || undefined) }),
     figure("disk_free", "Disk left", { on: "phone", as: bytes }),
+    figure(undefined, "Last good backup", {
+      show: lastBackup,
+      tone: (row) => row.backup_failing === true && "bad",
+    }),
+    words(undefined, "Backup file", { on: "details", show: (row) => row.backup_file ?? "–" }),
     figure("commits", "Commits"),
     figure("waiting", "Waiting to be written"),
     figure("unflushed_seconds", "Not synced for", {

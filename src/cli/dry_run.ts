@@ -1,13 +1,15 @@
 /** Tells `--check-config` what a start would say. */
 import { providersInUse } from "../config/providers_in_use.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
-import { behindLinks } from "../platform/files.ts";
+import { behindLinks, inodeAt } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import { dryRunStorage } from "../server/dry_run/data.ts";
 import { editsFolderWarnings } from "../server/dry_run/edits_folder.ts";
 import { tryPorts } from "../server/dry_run/ports.ts";
 import { lossesIn } from "../server/dry_run/stored.ts";
 import { unusedData } from "../server/warnings/unused_data.ts";
+import { lacksDatabase } from "../storage/damage/files/log_file.ts";
+import { SALVAGING } from "../storage/opening/unfinished.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { retainedWarnings } from "./retained_warnings.ts";
 
@@ -18,6 +20,8 @@ export interface StartDryRun {
   readonly warnings: readonly string[];
   /** The last lines of the summary. */
   readonly lines: readonly string[];
+  /** The paths at which a start would create a database. */
+  readonly missing: readonly string[];
 }
 
 export async function dryRunStart(
@@ -42,7 +46,10 @@ export async function dryRunStart(
     }
   }
   const read = passed.map(({ name }) => name);
-  if (!strict) return { refusals, read, warnings, lines: notes };
+  const missing = passed.flatMap((provider) =>
+    provider.type === "sqlite" && wouldBeCreated(provider.filePath) ? [provider.filePath] : []
+  );
+  if (!strict) return { refusals, read, warnings, lines: notes, missing };
   warnings.push(...editsFolderWarnings(loaded));
   const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(loaded);
   const lines: string[] = [];
@@ -54,7 +61,13 @@ export async function dryRunStart(
     lines.push(`port: ${where} for ${protocol} listener "${name}"${inUse ? ", in use now" : ""}`);
   }
   lines.push(...unread.map((data) => `not read: ${data}`), ...notes);
-  return { refusals, read, warnings, lines };
+  return { refusals, read, warnings, lines, missing };
+}
+
+/** A start finishes a killed salvage, which may have moved the database. */
+function wouldBeCreated(filePath: string): boolean {
+  const path = behindLinks(filePath);
+  return lacksDatabase(path) && inodeAt(path + SALVAGING) === undefined;
 }
 
 /**

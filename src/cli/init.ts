@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { join } from "node:path/posix";
 import { hashPassword, writeHash } from "../passwords/hash.ts";
 import { EVERYTHING } from "../auth/scopes.ts";
+import { forShell } from "../platform/text/for_shell.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { removeIfThere } from "../platform/files.ts";
@@ -59,9 +60,4 @@ function newPassword(): string {
 
 async function login(user: string, password: string): Promise<string> {
   return `${user}:${writeHash(await hashPassword(new TextEncoder().encode(password)))}`;
-}
-
-/** Quotes a path if a shell would not read it as one word. */
-function forShell(path: string): string {
-  return /^[\w./-]+$/.test(path) ? path : `'${visible(path).replaceAll("'", "'\\''")}'`;
 }

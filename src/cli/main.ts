@@ -10,7 +10,7 @@ import { loadConfiguration } from "../config/load.ts";
 import { hidePasswords } from "../config/secrets.ts";
 import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
 import { wideTableWarnings } from "../config/checks/postgresql.ts";
-import { NO_FILE, variablesOf } from "../config/defaults/overrides.ts";
+import { isPiped, NO_FILE, variablesOf } from "../config/defaults/overrides.ts";
 import { configures } from "../config/defaults/prepare.ts";
 import { writeOut } from "../config/output.ts";
 import { retentionsOf } from "../config/retention.ts";
@@ -256,6 +256,12 @@ async function checkConfig(
     summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
       summaryOf(loaded);
     for (const line of start?.lines ?? []) summary += `${visible(line)}\n`;
+    // A script that pipes a configuration may compare the whole output.
+    for (const path of output || isPiped(file) ? [] : start?.missing ?? []) {
+      summary += `There is no database at ${
+        visible(path)
+      } yet, so a start begins with an empty one.\n`;
+    }
     if (!output) summary += defaultsAdvice(settings, file);
   } else on.stderr(findings);
   if (output) {

@@ -11,7 +11,7 @@ import { RecentCounts } from "./recent_counts.ts";
 import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { providerRow } from "./v1/overview.ts";
 import type { ProblemList } from "./problems.ts";
-import type { AmqpView, BridgeRow, SeekableBridge } from "./views.ts";
+import type { AmqpView, BridgeRow, LastBackupRow, SeekableBridge } from "./views.ts";
 import type { ParkedView } from "../bridge/outbound/parked_view.ts";
 import type { OutboundView } from "../bridge/outbound_view.ts";
 import type { Ingest } from "../ingest/ingest.ts";
@@ -47,6 +47,8 @@ export interface DashboardDependencies {
   readonly ingest?: () => Ingest | undefined;
   /** Returns undefined if alerts have never been on. */
   readonly alerts?: () => Alerts | undefined;
+  /** Returns undefined if the provider has no scheduled backups. */
+  readonly lastBackup?: (provider: string) => LastBackupRow | undefined;
   readonly problems: ProblemList;
 }
 
@@ -134,7 +136,8 @@ export class Dashboard {
   providers() {
     return this.collector.providers().map((provider) => {
       const disk = this.deps.problems.disks.of(provider.name);
-      return { ...providerRow(provider), disk_free: disk?.free, disk_size: disk?.size };
+      const backup = this.deps.lastBackup?.(provider.name);
+      return { ...providerRow(provider), disk_free: disk?.free, disk_size: disk?.size, ...backup };
     });
   }
 

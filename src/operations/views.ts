@@ -120,3 +120,11 @@ export interface BridgeRow {
   readonly unstored: Readonly<Record<string, number>>;
   readonly rules: readonly { readonly reader: string | null }[];
 }
+
+/** The last good scheduled backup of a provider. */
+export interface LastBackupRow {
+  readonly backup_file: string | null;
+  /** Null if there is no backup, or if a wrong clock hides its age. */
+  readonly backup_age_seconds: number | null;
+  readonly backup_failing: boolean;
+}

@@ -38,6 +38,7 @@ export function printBanner(
     ...clientRows("HTTP", configuration.http?.listeners ?? [], bound.http ?? []),
     ...pageRows(configuration, bound),
     ...dataRows(configuration),
+    ...newDatabaseRows(broker, configuration),
     ...retentionRows(retentionsOf(settings)),
     ["Recovered", recovered(broker)],
   ];
@@ -99,6 +100,14 @@ function dataRows({ storage }: Configuration): BannerRow[] {
     const saved = provider.snapshotDir === undefined ? "lost" : `saved in ${provider.snapshotDir}`;
     return ["Data", `memory, ${saved} at a stop`];
   });
+}
+
+function newDatabaseRows({ providers }: Broker, { storage }: Configuration): BannerRow[] {
+  return [...storage.providers.values()].flatMap((provider): BannerRow[] =>
+    provider.type === "sqlite" && providers.get(provider.name)?.beganEmpty
+      ? [["New", `there was no database at ${provider.filePath} yet, so it begins empty`]]
+      : []
+  );
 }
 
 export function retentionRows(all: readonly StatedRetention[]): BannerRow[] {

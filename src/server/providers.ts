@@ -165,6 +165,7 @@ function make(
     pageSize: settings.pageSize,
     fileMode: settings.fileMode,
     fileGroup: settings.fileGroup,
+    hasScheduledBackups: settings.backupDir !== undefined,
     clock,
     timers,
     log,

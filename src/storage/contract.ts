@@ -67,6 +67,8 @@ export interface Provider {
   readonly failing?: boolean;
   /** True once SQLite has reported damage in the open file. */
   readonly damaged?: boolean;
+  /** True if `open` found no SQLite database, and created one. A reset after damage does not count. */
+  readonly beganEmpty?: boolean;
   /** The positions that lay past the end of their channel when it was opened. */
   readonly pulledBack?: readonly PulledBackPosition[];
   readonly garbled: GarbledStates;

@@ -44,6 +44,8 @@ Deno.test("without a file, the broker keeps sessions over a kill and a reload, w
   await first.end("SIGKILL");
 
   await using second = await ShellBroker.start(command, shell);
+  assert.match(first.output, /New +there was no database at \S+kept\/saguin.db yet/);
+  assert.doesNotMatch(second.output, /no database/);
   assert.match(second.output, /Recovered +1 session, 0 queued messages, 1 retained message\n/);
   const get = (login, path = "/v1/operations/config") =>
     fetch(`http://127.0.0.1:${page}${path}`, {

@@ -49,6 +49,8 @@ export interface ServerOptions extends BrokerOptions {
   readonly editsFile?: string;
   /** Takes the place of the class of SQLite providers. */
   readonly sqlite?: typeof SqliteProvider;
+  /** Starts the threads of backups. */
+  readonly spawn?: typeof spawn;
 }
 
 /** A payload that is neither text nor bytes is sent as JSON. */
@@ -108,7 +110,12 @@ export class InProcessServer implements AsyncDisposable {
     const outside = { clock: time, timers: time, log, ids: randomIds(), counters: new Counters() };
     const lines = new LogfmtLog("test", "error", time, () => {});
     const context = { ...coreContext(configuration, outside), lines };
-    const services = await Services.load(configuration, credentials, context, spawn);
+    const services = await Services.load(
+      configuration,
+      credentials,
+      context,
+      this.options.spawn ?? spawn,
+    );
     const signals = new Signals(log, () => {});
     services.recoveries = makeRecoveries(configuration, context, services, signals, spawn);
     // Storage runs on real time, but stores the moments of the test.

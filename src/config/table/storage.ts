@@ -231,7 +231,8 @@ export const STORAGE_KEYS = [
     kind: count(1),
     default: "7",
     only: SQLITE,
-    doc: "How many scheduled backups are kept. The broker deletes the oldest only after it has " +
+    doc: "How many scheduled backups are kept, besides the last ones of other databases. " +
+      "The broker deletes the oldest only after it has " +
       "verified a new backup, so leave room for one more.",
   },
   {

@@ -24,6 +24,7 @@ const WORDS = new Map(Object.entries({
   misfit: "Values did not fit table % in the last hour",
   missed: "An AMQP queue has missed messages in the last hour",
   missed_birth: "It has missed a Sparkplug birth, so values may be in wrong columns",
+  missing_database: "Storage % began empty beside the backups of an earlier database",
   no_consumer: "An AMQP queue has messages and no consumer",
   no_worker: "Queue % has jobs and no worker",
   not_salvaged: "Storage % is damaged, and is not salvaged",

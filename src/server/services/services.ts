@@ -259,6 +259,7 @@ export class Services {
           .flatMap((service) => service?.families ?? []);
       },
       problems: this.#problems,
+      lastBackup: (name: string) => backups?.lastOf(name),
       parked: (name: string) => features.bridges?.parked(name),
       outbound: () => features.bridges?.outbound() ?? [],
       seekable: (name: string) => features.bridges?.seekable(name),

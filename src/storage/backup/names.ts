@@ -3,7 +3,7 @@
 export const BACKUP_WORKER = "saguin-backup";
 export const SALVAGE_WORKER = "saguin-salvage";
 
-interface BackupName {
+export interface BackupName {
   readonly name: string;
   /** Backups are ordered by this number and not by time, because the clock can be set back. */
   readonly sequence: number;

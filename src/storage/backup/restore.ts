@@ -6,6 +6,7 @@ import { isOfBadSector } from "../damage/files/blocks.ts";
 import { ProviderLock } from "../opening/lock.ts";
 import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/steps/places.ts";
 import { copyChecked, type CopyProgress, type CopySummary } from "./copy.ts";
+import { EMPTY_START } from "./empty_start.ts";
 import { fileTime } from "./names.ts";
 
 const TEXT_SAMPLE_BYTES = 4096;
@@ -81,7 +82,7 @@ function isText(path: string): boolean {
 function replace(path: string, partial: string): string | undefined {
   // A write-ahead log that stayed in place would be applied to the restored database. The database
   // goes first, because after a kill it would pass for whole without its log.
-  const files = ["", ...BESIDE_DATABASE].map((suffix) => path + suffix).filter(lookAt);
+  const files = ["", ...BESIDE_DATABASE, EMPTY_START].map((suffix) => path + suffix).filter(lookAt);
   const folder = files.length === 0 ? undefined : makeFolder(`${path}.before-restore`);
   const moved: string[] = [];
   try {

@@ -1,4 +1,4 @@
-/** Makes one backup on a worker thread. The thread that started it copies the files. */
+/** Makes one backup, or reads the existing ones, on a thread. The thread that started it copies the files. */
 import { removeIfThere } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
@@ -9,7 +9,9 @@ import {
   type CopySummary,
   removePartial,
 } from "./copy.ts";
-import { backupName, backupsAmong } from "./names.ts";
+import { type BackupName, backupName, backupsAmong } from "./names.ts";
+import { createdAtOf, examineBackups } from "./origins.ts";
+import { type ExaminedBackup, lastOfOthers, rotate } from "./rotation.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../sqlite/errors/damage.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { failsCheck } from "../damage/check/lasting_findings.ts";
@@ -18,11 +20,13 @@ import { pauseThread } from "../damage/files/second_read.ts";
 interface ScheduledTarget {
   readonly provider: string;
   readonly directory: string;
-  /** How many backups remain in the directory, the new one included. */
+  /** How many backups remain in the directory, the new one included, besides the spared ones. */
   readonly keep: number;
   /** The start time in Unix milliseconds, for the file name. */
   readonly time: number;
   readonly check: CopyCheck;
+  /** The number of the last backup that is known to be of another database. */
+  readonly lastOther?: number;
 }
 
 export interface BackupRequest {
@@ -36,6 +40,22 @@ export interface BackupRequest {
 
 export interface MadeBackup extends CopySummary {
   readonly file: string;
+  /** The backups that stay beyond `keep`. */
+  readonly spared?: readonly ExaminedBackup[];
+  /** True if the directory has a backup of another database. */
+  readonly hasOthers?: boolean;
+}
+
+export interface BackupSurveyRequest {
+  readonly database: string;
+  readonly directory: string;
+  readonly backups: readonly BackupName[];
+}
+
+export interface BackupSurvey {
+  /** The `created_at` of the database in use, unless a salvage has lost it. */
+  readonly own: string | undefined;
+  readonly examined: readonly ExaminedBackup[];
 }
 
 /** `copy` asks for the files to be copied, and its answer is null or the text of an error. */
@@ -75,7 +95,10 @@ export async function answerBackup(
   const check = typeof target === "string" ? "checksums" : target.check;
   const make = async (file: string) => ({ file, ...await backUp(database, file, progress, check) });
   try {
-    tell({ made: await (typeof target === "string" ? make(target) : makeNext(target, make)) });
+    const making = typeof target === "string"
+      ? make(target)
+      : makeNext(database, target, make, (checking) => tell({ checking }));
+    tell({ made: await making });
   } catch (error) {
     const isSuspect = (isCopied || showsDamage(error)) && Atomics.load(cancelled, 0) === 0;
     if (isSuspect && hasDamage(database, check)) {
@@ -94,8 +117,10 @@ function hasDamage(path: string, check: CopyCheck): boolean {
 
 /** Old backups are removed only if the new one succeeds. */
 async function makeNext(
-  { provider, directory, keep, time }: ScheduledTarget,
+  database: string,
+  { provider, directory, keep, time, lastOther }: ScheduledTarget,
   make: (file: string) => Promise<MadeBackup>,
+  checking: (part: string) => void,
 ): Promise<MadeBackup> {
   const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
   const unfinished = names.filter((name) => name.includes(PARTIAL))
@@ -104,11 +129,25 @@ async function makeNext(
     removePartial(`${directory}/${name}${PARTIAL}`);
   }
   const older = backupsAmong(names, provider);
-  const made = await make(
-    `${directory}/${backupName(provider, (older.at(-1)?.sequence ?? 0) + 1, time)}`,
-  );
-  for (const { name } of older.slice(0, Math.max(0, older.length + 1 - keep))) {
-    removeIfThere(`${directory}/${name}`);
+  const last = older.at(-1)?.sequence ?? 0;
+  // A gap keeps a salvage without `meta` from passing for the other database.
+  const sequence = last + (last === lastOther && createdAtOf(database) === undefined ? 2 : 1);
+  const next = { name: backupName(provider, sequence, time), sequence, time };
+  const made = await make(`${directory}/${next.name}`);
+  const all = examineBackups(directory, [...older, next], () => checking("the older backups"));
+  const { spared, removed } = rotate(all, keep);
+  for (const { name } of removed) removeIfThere(`${directory}/${name}`);
+  return { ...made, spared, hasOthers: lastOfOthers(all, all.at(-1)!.database).length > 0 };
+}
+
+export function answerSurvey(
+  { database, directory, backups }: BackupSurveyRequest,
+  scope: Worker,
+): void {
+  try {
+    const own = createdAtOf(database);
+    scope.postMessage({ own, examined: examineBackups(directory, backups) } satisfies BackupSurvey);
+  } catch (error) {
+    scope.postMessage({ error: errorText(error) });
   }
-  return made;
 }

@@ -37,6 +37,8 @@ import { setLogAside, settleSwap } from "../damage/recovery/swap.ts";
 import { refuseUnfinishedDatabase } from "../opening/unfinished.ts";
 import type { Recovery } from "../damage/recovery/recovery.ts";
 import { ChecksumFailures } from "./loop/failed_checksums.ts";
+import { EmptyStartFile } from "../backup/empty_start.ts";
+import { lacksDatabase } from "../damage/files/log_file.ts";
 import { firstLook } from "../damage/files/first_look.ts";
 import { diskFailure, DiskGone } from "../damage/files/disk.ts";
 
@@ -79,6 +81,7 @@ export interface SqliteProviderOptions extends FileAccess {
   readonly log: Log;
   /** A new database records the source revision to show which build created the file. */
   readonly revision: string;
+  readonly hasScheduledBackups?: boolean;
   readonly amqp?: boolean;
   readonly ingest?: readonly IngestTable[];
   /**
@@ -116,6 +119,7 @@ interface OpenSqlite extends OpenDatabase {
 export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
   damaged = false;
+  beganEmpty = false;
   readonly #failedChecksums: ChecksumFailures;
   #awaitedLock: ProviderLock | undefined;
   readonly #lockedOut = new Int32Array(new SharedArrayBuffer(4));
@@ -169,6 +173,9 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   async #lockAndOpen(specs: readonly StoreSpec[]): Promise<void> {
     const { filePath, name, recovery, log } = this.options;
     const lock = this.#awaitedLock ?? ProviderLock.take(filePath + ".lock", name);
+    const emptyStart = this.options.hasScheduledBackups
+      ? new EmptyStartFile(filePath, log)
+      : undefined;
     try {
       if (isLocked(filePath)) {
         const says = "another provider uses this file under another name; give each its own";
@@ -184,7 +191,12 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       );
       if (damage !== undefined) this.foundDamage(damage.reason);
       const inode = inodeAt(filePath);
+      const isMissing = lacksDatabase(filePath);
       const attempt = async () => {
+        // A reset has put another file there.
+        this.beganEmpty = isMissing && inodeAt(filePath) === inode;
+        // After a kill or a failed start, the next start would take the new database for an old one.
+        if (this.beganEmpty) emptyStart?.write({});
         if (damage === undefined || inodeAt(filePath) !== inode) {
           return await this.#openLocked(specs, lock, ignored === "lost");
         }
@@ -196,6 +208,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       };
       await (recovery === undefined ? attempt() : recovery.open(attempt, ignored));
     } catch (error) {
+      if (this.beganEmpty && lacksDatabase(filePath)) emptyStart?.remove();
       lock.abandon();
       throw error;
     }

@@ -34,6 +34,16 @@ export function refuseEmptied(path: string): void {
   );
 }
 
+/** Returns true if a start would create a new database at `path`. */
+export function lacksDatabase(path: string): boolean {
+  try {
+    return Deno.statSync(path).size <= 1 && !isEmptied(path);
+  } catch (error) {
+    // Whoever opens the database reports any other error.
+    return error instanceof Deno.errors.NotFound;
+  }
+}
+
 export function isEmptied(path: string): boolean {
   try {
     // SQLite takes a file of one byte for an empty one.

@@ -145,9 +145,12 @@ export function isGarbledDefinition(stored: string, own: string | undefined): bo
 
 /** One transaction creates everything, so a crash cannot leave half a schema. */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
+  // This time tells databases apart, and a board without a clock can show the same millisecond at
+  // every start. So the nanoseconds are random.
+  const createdAt = now + BigInt(1 + Math.floor(Math.random() * 999_999));
   atomically(database, () => {
     createOldestTables(database);
-    database.prepare("INSERT INTO meta VALUES (?, ?)").run(revision, now);
+    database.prepare("INSERT INTO meta VALUES (?, ?)").run(revision, createdAt);
     upgradeSchema(database, OLDEST_SCHEMA, undefined);
     addChecksumColumns(database);
   });
