@@ -115,9 +115,10 @@ export class Sweeps {
     await this.sizeSweep();
     const unfinished: QueueChannel[] = [];
     const atStart = async (queue: QueueChannel, now: Nanoseconds) => {
-      if (await queue.moves.sweepAtStart(now, this.#queueBytes.get(queue.name))) {
-        unfinished.push(queue);
-      }
+      const maxBytes = this.#queueBytes.get(queue.name);
+      // A memory provider answers a publish at once, so no job could wait there for room.
+      if (queue.provider.kind === "memory" && maxBytes !== undefined) await queue.sweep(now);
+      else if (await queue.moves.sweepAtStart(now, maxBytes)) unfinished.push(queue);
     };
     await withoutStep(this.context.clock, () => this.ageSweep(this.#isFirst ? atStart : undefined));
     if (this.#stopped) return;

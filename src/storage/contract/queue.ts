@@ -67,6 +67,8 @@ export interface QueueStore extends RecordStore {
   /** Estimates the memory of the jobs that are prefetched, leased or waiting for a retry. */
   memoryBytes(): number;
   setMaxBytes(bytes: number | undefined): void;
+  /** While room is expected, a database delays the jobs that exceed `max_bytes`. Memory refuses them. */
+  expectRoom(isExpected: boolean): void;
   setBackoff(backoff: Backoff): void;
   setMaxAttempts(attempts: number): void;
   /** Makes offers pass over the jobs that `isSkipped` chooses and those below `from`, until the next call. */

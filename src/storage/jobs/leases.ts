@@ -125,6 +125,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   setMaxBytes(bytes: number | undefined): void {
     this.rows.setMaxBytes(bytes);
   }
+  expectRoom(isExpected: boolean): void {
+    this.rows.expectRoom?.(isExpected);
+  }
   setBackoff(backoff: Backoff): void {
     this.#backoff = backoff;
   }

@@ -14,6 +14,7 @@ export interface JobRows extends RecordStore {
   bytes(): number;
   depth(): number;
   setMaxBytes(bytes: number | undefined): void;
+  expectRoom?(isExpected: boolean): void;
   /**
    * Reads up to `max` jobs and about `maxBytes` bytes in offset order, starting at `from`. It
    * returns at least one job if there is one.

@@ -207,15 +207,19 @@ export class DeadLetterMoves {
     return isEnough(await this.sweep(now, isEnough));
   }
 
-  /** Moves the jobs that a start has left. Newer jobs do not wait behind them. */
+  /** Moves the jobs that a start has left. Newer jobs wait for that only if they need the room. */
   moveBacklog(): void {
     const { store, context: { clock }, policy: { jobExpiresAfterMs = Infinity } } = this;
     const isOverdue = (message: Message) => this.isOverdue(message);
     store.skip(isOverdue);
+    store.expectRoom(true);
     this.#backlog = withoutStep(clock, async () => {
       if (jobExpiresAfterMs <= SHORT_LIFE_MS) store.skip(isOverdue, await this.#endOfExpired());
       await this.sweep(clock.wall());
-    }).catch((error) => this.#failed(undefined, error)).finally(() => store.skip());
+    }).catch((error) => this.#failed(undefined, error)).finally(() => {
+      store.skip();
+      store.expectRoom(false);
+    });
   }
 
   /** Bisects the queue. If the clock was set back, a job below the result may not have expired. */

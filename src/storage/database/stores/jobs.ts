@@ -26,6 +26,10 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     return this.state.depth;
   }
 
+  expectRoom(isExpected: boolean): void {
+    if (this.state.maxBytes !== undefined) this.deps.writes.expectRoom(this.state, isExpected);
+  }
+
   async read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]> {
     const { index: store } = this.state;
     return this.#jobs(await this.deps.reads.read({ op: "jobs", store, from, max, maxBytes }));

@@ -237,6 +237,17 @@ const KINDS = {
   enqueue: RowKind.Enqueue,
 } as const;
 
+/** Returns the room that a publish needs in each channel that has a size limit. */
+export function boundedBytes({ rows }: PublishEntry): Map<ChannelState, number> {
+  const needed = new Map<ChannelState, number>();
+  for (const row of rows.filter(isRecord)) {
+    const state = stateOf(row);
+    if (!bounded(row, state)) continue;
+    needed.set(state, (needed.get(state) ?? 0) + recordSize(messageOf(row)));
+  }
+  return needed;
+}
+
 /** Only records get an offset and count against a channel's size limit. */
 function isRecord(row: PublishRow): row is RecordRow {
   return row.kind !== "amqp-copy" && row.kind !== "amqp-drop" && row.kind !== "ingest" &&

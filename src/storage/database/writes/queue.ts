@@ -23,6 +23,7 @@ import { Packer } from "../requests/packing.ts";
 import type { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionWriteQueue } from "./session_queue.ts";
 import { withAdjustedTimestamps } from "./restamping.ts";
+import { RoomWaits } from "./room_waits.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 
@@ -135,6 +136,7 @@ export class WriteQueue {
 
   readonly waiting = new WaitingEntries();
   readonly lockWaits: LockWaits;
+  readonly #roomWaits = new RoomWaits();
   commits = 0;
   entries = 0;
   /**
@@ -214,6 +216,18 @@ export class WriteQueue {
     return removed;
   }
 
+  /** While room is expected in a queue, a publish that would exceed its `max_bytes` waits. */
+  expectRoom(queue: ChannelState, isExpected: boolean): void {
+    if (isExpected) return void this.#roomWaits.freeing.add(queue);
+    this.#roomWaits.freeing.delete(queue);
+    this.#retryRoomWaits();
+  }
+
+  #retryRoomWaits(): void {
+    this.#putBack(this.#roomWaits.takeAll());
+    this.hurry();
+  }
+
   /** Resolves when no write is running or due. */
   lull(): Promise<void> {
     this.#lull ??= Promise.withResolvers();
@@ -282,6 +296,7 @@ export class WriteQueue {
     this.#closed = closed;
     this.#queueDeferred();
     this.lockWaits.stop();
+    for (const queue of this.#roomWaits.freeing) this.expectRoom(queue, false);
     return new Promise((resolve) => {
       this.#onceIdle = resolve;
       this.#pumpSoon();
@@ -309,6 +324,8 @@ export class WriteQueue {
 
   #putBack(entries: readonly PublishEntry[]): void {
     if (entries.length === 0) return;
+    // Those that wait for room may be newer, and must not get ahead.
+    entries = [...entries, ...this.#roomWaits.takeAll()];
     const later = this.#publishes;
     this.#publishes = new Fifo();
     for (const entry of entries) this.#publishes.push(entry);
@@ -321,6 +338,7 @@ export class WriteQueue {
   #dismiss(failure: StorageFailure): void {
     const refused: OperationOutcome = { failure: { kind: failure.kind, text: failure.message } };
     this.#queueDeferred();
+    this.#publishes.unshift(this.#roomWaits.takeAll());
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {
       this.waiting.settled(entry.bytes);
       this.#hear(() => entry!.settled(failure));
@@ -418,13 +436,13 @@ export class WriteQueue {
     return group;
   }
 
-  /** Removes the oldest publish. Returns false if a locked table keeps it from being written now. */
+  /** Removes the oldest publish. Returns false if a locked table or a full queue keeps it waiting. */
   #takePublish(): boolean {
     const entry = this.#publishes.shift()!;
     if (isRelease(entry)) this.#releases--;
     const isTakenOver = this.lockWaits.takes(entry);
     if (isTakenOver) this.waiting.settled(entry.bytes);
-    return !isTakenOver;
+    return !isTakenOver && !this.#roomWaits.takes(entry);
   }
 
   #runPublishes(): void {
@@ -569,6 +587,7 @@ export class WriteQueue {
       if (failed !== undefined) this.options.failed((failed as { failure: Failure }).failure);
       putBack(group.slice(outcomes.length));
       outcomes.forEach((outcome, i) => group[i].answered(outcome));
+      if (this.#roomWaits.isOver) this.#retryRoomWaits();
       this.#pump();
     });
   }
