@@ -50,6 +50,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     rule_flapping: [isSavedRule ? "saved" : "tables"],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
+    subscriber_loss: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],
   };
   return remedies[kind] ?? ["storage"];

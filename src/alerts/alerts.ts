@@ -17,6 +17,7 @@ import { deviceBytes, type DeviceNote, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
 import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
 import { LinkOutages } from "./link_outages.ts";
+import { LossNotes } from "./loss_notes.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { removeResolved, removeTest, retainAgain, retainedFiring } from "./retained.ts";
 import { CHECKPOINT_MS, RunningTime } from "./running_time.ts";
@@ -74,6 +75,7 @@ export class Alerts {
   readonly time: RunningTime;
   readonly #deps: WatchDependencies;
   readonly #hearing: Hearing;
+  readonly #lossNotes: LossNotes;
   readonly #linkOutages = new LinkOutages(PROBLEM_MS);
   #own: RuleWatch | undefined;
   /** The notes of earlier runs, until the first `configure` hands them to the rules. */
@@ -99,6 +101,7 @@ export class Alerts {
   ) {
     const { context, context: { clock, log } } = core;
     this.#hearing = new Hearing(context, core.providers, provider);
+    this.#lossNotes = new LossNotes(context, journal);
     this.time = new RunningTime(clock, notes.time);
     this.#checkpointAt = this.time.running();
     this.#hasTimeNote = notes.time !== undefined;
@@ -138,6 +141,7 @@ export class Alerts {
     journal.mayBeReplaced = () =>
       databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
     const alerts = new Alerts(core, journal, provider, ingest, notes, configuration.brokerId);
+    await alerts.#lossNotes.load(provider);
     memory.add({
       name: ALERTS_HOLDER,
       measure: (report) => {
@@ -163,6 +167,7 @@ export class Alerts {
     const { journal, tables } = this;
     this.time.routedSince(routedSince);
     tables.configure(alerts?.rules ?? []);
+    this.#lossNotes.configure(alerts?.broker === true);
     if (!alerts?.broker) {
       this.#own?.close("alerts.broker was switched off");
       this.#own = undefined;
@@ -387,6 +392,7 @@ export class Alerts {
     this.tables.stop();
     if (this.#tick !== undefined) this.#endPeriods();
     this.#tellOfLostStorage();
+    this.#lossNotes.stop();
     this.#checkpoint(0);
     this.journal.flush();
     await this.#withTimeout(this.journal.quiet());

@@ -1,4 +1,5 @@
 import type { Context } from "../broker/context.ts";
+import type { SubscriberLossNote } from "../broker/drops/tally.ts";
 import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
@@ -28,6 +29,7 @@ const MOST_WAITING = 10_000;
 const AT_ONCE = 256;
 
 const OF_DEVICE = "device/";
+export const OF_LOSSES = "losses/";
 const PROBE = "probe";
 export const TIME_NOTE = "time";
 
@@ -44,9 +46,12 @@ export interface StoredAlerts {
   readonly signatures: Map<string, string>;
 }
 
-type AlertNote = WrittenNote<
-  NoteOf<typeof ALERT_DEVICE | typeof ALERT_SIGNATURE | typeof ALERT_TIME | typeof ALERT_PROBE>
->;
+type AlertNote =
+  | SubscriberLossNote
+  | readonly string[]
+  | WrittenNote<
+    NoteOf<typeof ALERT_DEVICE | typeof ALERT_SIGNATURE | typeof ALERT_TIME | typeof ALERT_PROBE>
+  >;
 
 interface AlertChange extends NotedChange {
   readonly publish: UrgentPublish;
@@ -157,7 +162,7 @@ export class AlertJournal {
     if (key.startsWith(OF_DEVICE)) {
       const isRoutine = !message && content !== undefined && isWell(content as DeviceNote);
       if (!isRoutine || this.#inReserve.has(key)) this.#forReserve.add(key);
-    }
+    } else if (key.startsWith(OF_LOSSES)) this.#forReserve.add(key);
     if (message === undefined) return;
     const change = this.#queue(this.#lastNumber + 1, message);
     this.#unnoted.set(key, [...this.#unnoted.get(key) ?? [], change]);

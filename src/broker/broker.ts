@@ -26,6 +26,8 @@ import { DelayedDeletions } from "./deletions/delayed_deletions.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
+import { logReaders } from "./broadcast/log_reader.ts";
+import type { EvictableQueue } from "./drops/evictions.ts";
 import type { Publisher } from "./publishing/publish.ts";
 import type { ReasonCode } from "./refusals/reason.ts";
 import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
@@ -113,6 +115,7 @@ export class Broker {
       this.#sessionProvider.append(BROADCAST_LOG),
       sessionStore,
       context,
+      () => this.#logQueues(),
     );
     const retainedProvider = provider(configuration.retained.storage);
     const retained = retainedProvider.latest(RETAINED);
@@ -241,6 +244,14 @@ export class Broker {
     return this.#broadcastLog.owed;
   }
 
+  *#logQueues(): Iterable<EvictableQueue> {
+    for (const session of this.sessions.values()) {
+      const reader = logReaders.of(session);
+      if (reader !== undefined) yield reader;
+    }
+    for (const { backlog } of this.shares.values()) yield backlog;
+  }
+
   get #logPlace(): HoldPlace {
     return { store: this.#broadcastLog.store, provider: this.#sessionProvider, channel: undefined };
   }
@@ -286,6 +297,7 @@ export class Broker {
       this.#deps,
     );
     await restoration.load();
+    this.context.subscriberLosses.restored(this.sessions.values(), this.shares.values());
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
     await this.#restoreHolds();
     await this.withdrawals.review();
@@ -471,6 +483,7 @@ export class Broker {
   async close(step = PATIENTLY, lastWrites?: () => unknown): Promise<boolean> {
     let whole = true;
     await step("delayed deletions", () => this.deletions.stop());
+    this.#broadcastLog.evictions.report();
     await step("groups", () => this.groups.stop());
     await step("acknowledgements", () => this.context.drain.flush("departed"));
     await step("broadcasts", () => this.#broadcastLog.flush());

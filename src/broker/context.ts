@@ -5,6 +5,7 @@ import type { Log } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Counters } from "./diagnostics/counters.ts";
 import type { AckDrain } from "./drain.ts";
+import type { SubscriberLosses } from "./drops/subscriber_losses.ts";
 import type { Bursts } from "./bursts.ts";
 
 export interface Context {
@@ -14,6 +15,7 @@ export interface Context {
   readonly ids: Ids;
   readonly limits: Limits;
   readonly counters: Counters;
+  readonly subscriberLosses: SubscriberLosses;
   readonly refusesControlCharacters?: boolean;
   /** MQTT 5 clients get no DISCONNECT at a stop, because some never reconnect after one. */
   readonly stopsSilently?: boolean;

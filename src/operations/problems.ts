@@ -53,6 +53,7 @@ export class ProblemList {
       ...ofMemory(),
       ...this.ofServices(),
       ...ofReaders(this.broker),
+      ...this.broker.context.subscriberLosses.problems(),
       ...ofUnstoredSessions(this.broker),
       ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
     ];

@@ -30,7 +30,7 @@ interface ProblemBase extends ProblemName {
   readonly alert?: Partial<ProblemName> & {
     readonly atOnce?: boolean;
     readonly isOutage?: boolean;
-    /** With `atOnce`, each new text is a message. This stands in for one that changes too often. */
+    /** With `atOnce`, each new text is a message. This replaces both texts if they change too often. */
     readonly text?: string;
   };
   /** A more exact kind for a gateway's report, from which the centre takes its words. */

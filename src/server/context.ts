@@ -3,6 +3,7 @@ import type { Context } from "../broker/context.ts";
 import { Counters } from "../broker/diagnostics/counters.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { AckDrain } from "../broker/drain.ts";
+import { SubscriberLosses } from "../broker/drops/subscriber_losses.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { systemClock } from "../platform/time/clock.ts";
 import { CoalescingLog } from "../platform/log/coalescing.ts";
@@ -52,6 +53,7 @@ export function coreContext({ limits, session, mqtt }: Configuration, outside: O
     ids,
     limits,
     counters,
+    subscriberLosses: new SubscriberLosses(clock),
     refusesControlCharacters: mqtt.controlCharacters === "refuse",
     stopsSilently: !mqtt.announceStop,
     replayAddedFilters: session.replayAddedFilters,

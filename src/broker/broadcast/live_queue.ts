@@ -7,7 +7,7 @@ import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
-import { logReaders, memoryFallbacks } from "./log_reader.ts";
+import { type LogReader, logReaders, memoryFallbacks } from "./log_reader.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import {
   admit,
@@ -56,13 +56,18 @@ export function openLiveQueue(session: Session, context: Context): LiveQueue {
   return liveQueues.of(session)!;
 }
 
+function lose(reader: LogReader | undefined): void {
+  reader?.lost();
+  reader?.reportLoss();
+}
+
 /** Until its connection ends, the session gets from memory what the broadcast log has no room for. */
 export function fallBackOnMemory(session: Session): void {
   memoryFallbacks.set(session, {
     offer: (message) => {
       const grant = session.grant(message);
       if (grant === undefined) return;
-      if (session.link === undefined) return logReaders.of(session)!.lost();
+      if (session.link === undefined) return lose(logReaders.of(session));
       const outgoing = new Outgoing(message);
       outgoing.atOnce = true;
       liveQueues.of(session)!.offer(outgoing, grant);
@@ -199,8 +204,9 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
 
   dropOldest(): void {
     const { qos, message } = this.#take();
-    if (qos === 0) shedAtOnce(this.session, message.topic, this.context);
-    else shedForRoom(this.session, this.context);
+    if (qos === 0) return shedAtOnce(this.session, message.topic, this.context);
+    shedForRoom(this.session, this.context);
+    this.context.subscriberLosses.ofSession(this.session, "queue_full");
   }
 
   #charge(bytes: number): void {
@@ -246,7 +252,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     const owedBy = this.#standsInForLog && this.session.durable
       ? logReaders.of(this.session)
       : undefined;
-    while (this.length > 0) if (this.#take().qos > 0) owedBy?.lost();
+    while (this.length > 0) if (this.#take().qos > 0) lose(owedBy);
     memoryFallbacks.set(this.session, undefined);
     this.#loan = undefined;
   }

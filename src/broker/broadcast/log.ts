@@ -15,6 +15,7 @@ import type { Owed } from "./owed.ts";
 import { SharedPayloads } from "./shared_payloads.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
+import { type EvictableQueue, Evictions } from "../drops/evictions.ts";
 
 const FULL_WARNING_MS = 10_000;
 
@@ -42,6 +43,8 @@ export interface Recipient {
   owe(owed: Owed, onlyForNow?: Message): void;
   /** Called when a message for the recipient is lost because storage is full. */
   lost(): void;
+  /** Raises the alert for such a message, once its publish is accepted. */
+  reportLoss?(): void;
   /** Set while the recipient gets a message from memory if the log has no room for it. */
   readonly fromMemory?: MemoryRecipient | undefined;
 }
@@ -58,6 +61,7 @@ export class BroadcastLog implements Flushable {
   readonly label = "removals from the broadcast log";
   readonly tail = new Tail();
   readonly payloads: SharedPayloads;
+  readonly evictions: Evictions;
   /** Stores the messages that were sent without a write, so that no newer one gets ahead of them. */
   beforeWrite: (() => void) | undefined;
   readonly #reported: Watermark;
@@ -73,7 +77,9 @@ export class BroadcastLog implements Flushable {
     readonly store: AppendStore,
     readonly sessions: SessionStore,
     readonly context: Context,
+    queues: () => Iterable<EvictableQueue> = () => [],
   ) {
+    this.evictions = new Evictions(context, queues);
     this.#reported = new Watermark(store.next());
     this.payloads = new SharedPayloads({
       store,
@@ -141,13 +147,19 @@ export class BroadcastLog implements Flushable {
   /**
    * Called when a message could not be stored because the log is full and has nothing to evict.
    * Returns those to whom the caller must offer it from memory. The others lose it.
+   * @param losers collects the others if the publish may yet be refused. The caller then reports them.
    */
-  noRoom(recipients: readonly Recipient[]): readonly MemoryRecipient[] {
+  noRoom(recipients: readonly Recipient[], losers?: Recipient[]): readonly MemoryRecipient[] {
     const served: MemoryRecipient[] = [];
     for (const recipient of recipients) {
       const { fromMemory } = recipient;
-      if (fromMemory === undefined) recipient.lost();
-      else served.push(fromMemory);
+      if (fromMemory !== undefined) {
+        served.push(fromMemory);
+        continue;
+      }
+      recipient.lost();
+      if (losers === undefined) recipient.reportLoss?.();
+      else losers.push(recipient);
     }
     const losses = recipients.length - served.length;
     if (losses > 0) this.#warnOfNoRoom(1, losses);
@@ -159,6 +171,7 @@ export class BroadcastLog implements Flushable {
    * restart in between would hide the loss.
    */
   #evicted(offsets: readonly Offset[]): void {
+    this.evictions.add(offsets, (offset) => this.#owers.has(offset));
     const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);
     if (owed.length === 0) return;
     const deliveries = owed.reduce((sum, owers) => sum + owers);
@@ -195,6 +208,7 @@ export class BroadcastLog implements Flushable {
     if (owers > 1) this.#owers.set(offset, owers - 1);
     else {
       this.#owers.delete(offset);
+      this.evictions.forget(offset);
       this.#release(offset);
     }
   }

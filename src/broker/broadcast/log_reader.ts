@@ -1,5 +1,6 @@
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
+import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { BroadcastLog, MemoryRecipient, Recipient } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { charged, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
@@ -146,11 +147,23 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
 
   dropOldest(): void {
     shedForRoom(this.session, this.context);
+    if (!this.broadcastLog.evictions.isReported(this.#owed.firstOffset!)) {
+      this.context.subscriberLosses.ofSession(this.session, "queue_full");
+    }
     this.#release(this.#take(this.#owed));
   }
 
   lost(): void {
     this.context.counters.sessionDeliveriesDropped.add("storage_full");
+  }
+
+  reportLoss(): void {
+    this.context.subscriberLosses.ofSession(this.session, "storage_full");
+  }
+
+  evicted(offsets: EvictedOffsets): void {
+    const messages = this.#owed.countOf(offsets) + (this.#copies?.countOf(offsets) ?? 0);
+    this.context.subscriberLosses.ofSession(this.session, "storage_full", messages);
   }
 
   get fromMemory(): MemoryRecipient | undefined {
@@ -211,6 +224,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     if (message === undefined) return false;
     if (message === "gone") {
       this.lost();
+      if (this.broadcastLog.evictions.isUnreported(offset)) this.reportLoss();
       this.#release(this.#take());
       return true;
     }

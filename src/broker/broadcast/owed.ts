@@ -1,4 +1,5 @@
 import type { Offset } from "../../storage/record.ts";
+import type { EvictedOffsets } from "../drops/evictions.ts";
 
 /** A stored message that is queued for a recipient and not yet in flight. */
 export interface Owed {
@@ -102,6 +103,25 @@ export class OwedList {
       for (let at = from; at < piece.length; at += 2) yield piece[at];
       from = 0;
     }
+  }
+
+  countOf({ all, lowest, highest }: EvictedOffsets): number {
+    const pieces = this.#pieces;
+    // The queue may begin with many offsets that were evicted earlier.
+    let first = 0;
+    for (let end = pieces.length; first < end;) {
+      const middle = first + end >> 1;
+      if (pieces[middle].at(-2)! < lowest) first = middle + 1;
+      else end = middle;
+    }
+    let count = 0;
+    for (let i = first; i < pieces.length; i++) {
+      for (let at = i === 0 ? this.#head : 0; at < pieces[i].length; at += 2) {
+        if (pieces[i][at] > highest) return count;
+        if (all.has(pieces[i][at])) count++;
+      }
+    }
+    return count;
   }
 
   values(): Owed[] {

@@ -348,6 +348,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     const recipients: Recipient[] = [{
       owe: (owed) => reader.oweCopy(owed),
       lost: () => reader.lost(),
+      reportLoss: () => reader.reportLoss(),
     }];
     const storing = copies.flatMap(({ shared }) => shared?.stored ?? []);
     if (storing.length === 0) return this.#submit(copies, recipients);

@@ -58,7 +58,9 @@ export class SessionRegistry {
 
   release(session: Session): void {
     this.#byUser?.delete(session);
-    if (this.#held.get(session.clientId) === session) this.#held.delete(session.clientId);
+    if (this.#held.get(session.clientId) !== session) return;
+    this.#held.delete(session.clientId);
+    this.context.subscriberLosses.absenceEnded(session.clientId);
   }
 
   /** Acquires the lock of a client id, in the order of the calls. */

@@ -210,6 +210,7 @@ export class Sessions {
       if (owned !== undefined) {
         this.context.counters.connections++;
         this.deps.wills.retries.clientIsBack(request.clientId);
+        this.#endAbsences(request.clientId);
       }
       this.store.restorePriority(request.clientId);
       this.#order.end(turn, owned);
@@ -227,6 +228,13 @@ export class Sessions {
       }
       throw error;
     }
+  }
+
+  #endAbsences(clientId: string): void {
+    const { subscriberLosses: losses } = this.context;
+    const session = losses.absences.isEmpty ? undefined : this.get(clientId);
+    if (session === undefined) return;
+    for (const name of [clientId, ...sharedFilters(session)]) losses.absenceEnded(name);
   }
 
   async #claim(

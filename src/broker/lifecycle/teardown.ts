@@ -223,7 +223,11 @@ export class SessionTeardown {
         group.giveBack(offset, bytes);
         continue;
       }
-      counters.shareDropped(group.size > 0 && group.kept ? "storage_full" : "no_member_left");
+      const hasBacklog = group.size > 0 && group.kept;
+      counters.shareDropped(hasBacklog ? "storage_full" : "no_member_left");
+      if (hasBacklog && !ended.includes(group.name)) {
+        this.context.subscriberLosses.ofShare(group, "storage_full");
+      }
       group.finished(offset);
     }
     for (const row of rows) if (stored.has(key(row))) row.group.rowStale(row.offset);

@@ -7,6 +7,7 @@ import type { Delivery } from "./link.ts";
 import type { RowChanges } from "./row_changes.ts";
 import type { RowWriter } from "./row_writer.ts";
 import type { Session } from "./session.ts";
+import { lostForSize } from "./shed.ts";
 import { isReceived, newEntry, packetIdOf, type WindowEntry, type WindowSource } from "./window.ts";
 import type { Outgoing } from "./outgoing.ts";
 
@@ -33,6 +34,7 @@ export interface AssigningGroup {
   /** True if the group's read position is kept in storage. */
   readonly kept: boolean;
   readonly size: number;
+  readonly connected: boolean;
   /**
    * Returns the offset at which the group must resume after a crash. Messages that storage lists as
    * in flight or requeued are restored separately, and so are `rows`, which share the write.
@@ -182,6 +184,10 @@ export class LogRows implements WindowSource {
     this.#remove(entry);
     if (out.group === undefined) this.queue.settle(entry.offset);
     else out.group.finished(entry.offset);
+  }
+
+  tooLarge({ delivery }: WindowEntry): void {
+    lostForSize(this.session, delivery.message.topic, this.queue.context);
   }
 
   /** Gives a delivery up for another member. Returns false if it is no longer in flight. */

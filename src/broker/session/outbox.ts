@@ -433,6 +433,7 @@ export class Outbox implements BurstReader {
         this.window.sent(entry);
       } else if (entry.source.neverSkips) return this.#tooLarge(entry);
       else {
+        entry.source.tooLarge?.(entry);
         this.window.remove(entry);
         entry.source.acknowledged?.(entry);
       }

@@ -174,6 +174,7 @@ export class RowWriter implements Flushable {
     if (this.session.outbox.sendStored(entry)) return;
     // The entry was prepared for an earlier connection that had a larger Maximum Packet Size.
     this.session.outbox.window.remove(entry);
+    this.log.tooLarge(entry);
     this.log.acknowledged(entry);
     this.queue.context.counters.sessionDeliveriesDropped.add("too_large");
   }

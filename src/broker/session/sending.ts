@@ -25,6 +25,7 @@ import {
 import type { ClientLink, Delivery } from "./link.ts";
 import type { Labels, Outgoing } from "./outgoing.ts";
 import type { Session, SubscriptionGrant } from "./session.ts";
+import { lostForSize } from "./shed.ts";
 import { newEntry, type WindowEntry, type WindowSource } from "./window.ts";
 
 export interface MessageSource extends Tracker {
@@ -209,7 +210,10 @@ export function send(
     ? putInFlight(tracker, session, kept, build(source, session, kept, grant))
     : session.outbox.sendUnacknowledged(build(source, session, outgoing, grant)) && "sent";
   if (sent) counters.delivered++;
-  else if (!source.neverSkips) counters.sessionDeliveriesDropped.add("too_large");
+  else if (!source.neverSkips) {
+    counters.sessionDeliveriesDropped.add("too_large");
+    if (kept) lostForSize(session, outgoing.message.topic, source.context);
+  }
   return sent || "too large";
 }
 

@@ -1,3 +1,4 @@
+import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "./session.ts";
 
@@ -17,6 +18,12 @@ export function shedForRoom(session: Session, { counters, clock, log }: Context)
   log.warn("a session holds limits.session_queue_bytes: its oldest deliveries are dropped", {
     client: session.clientId,
   });
+}
+
+/** Reports a delivery at QoS 1 or 2 that was dropped for its size. */
+export function lostForSize(session: Session, topic: string, context: Context): void {
+  // The end of the alert could be too large as well, and would raise it again.
+  if (!isSystem(topic)) context.subscriberLosses.ofSession(session, "too_large");
 }
 
 /** A drop at QoS 0 can happen for every message, so it is logged only at debug level. */

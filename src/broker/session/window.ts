@@ -11,6 +11,8 @@ export interface WindowSource {
    * connection and keeps the message.
    */
   readonly neverSkips?: boolean;
+  /** Called before `acknowledged` if the message is dropped for being too large to resend. */
+  tooLarge?(entry: WindowEntry): void;
   /** The channel whose rights apply to a resend, if it is not the one that holds the topic now. */
   readonly channelName?: string;
   /**

@@ -4,6 +4,7 @@ import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ShareDropCause } from "../diagnostics/counters.ts";
 import type { Flushable } from "../drain.ts";
+import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
 import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
@@ -136,8 +137,16 @@ export class Backlog implements Flushable, Borrower {
   }
 
   dropOldest(): void {
+    if (!this.broadcastLog.evictions.isReported(this.#first!.offset)) {
+      this.context.subscriberLosses.ofShare(this.owner, "queue_full");
+    }
     this.#drop("backlog_full");
     this.owner.overflowed();
+  }
+
+  evicted(offsets: EvictedOffsets): void {
+    const messages = this.#owed.countOf(offsets) + this.#returned.countOf(offsets);
+    this.context.subscriberLosses.ofShare(this.owner, "storage_full", messages);
   }
 
   /**
@@ -151,6 +160,9 @@ export class Backlog implements Flushable, Borrower {
       const message = this.#pages.at(owed.offset);
       if (message === undefined) return undefined;
       if (message === "gone") {
+        if (this.broadcastLog.evictions.isUnreported(owed.offset)) {
+          this.context.subscriberLosses.ofShare(this.owner, "storage_full");
+        }
         this.#drop("storage_full");
         continue;
       }

@@ -152,6 +152,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     }
     const member = new Member(this, session, subscription);
     this.members.add(member);
+    if (session.link !== undefined) this.context.subscriberLosses.absenceEnded(this.name);
     session.outbox.addSource(member);
     session.outbox.wake(member);
     this.membersChanged?.();
@@ -225,8 +226,18 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     const member = this.#choose(outgoing, lastChance);
     if (member !== undefined) this.#sendUnstored(member, outgoing);
     else if (this.members.all.some((each) => this.#suits(each, outgoing))) return false;
-    else this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+    else this.dropped(outgoing.message, "too_large");
     return true;
+  }
+
+  /** Counts a message that no member gets. It is a loss only if one would have got it at QoS 1 or 2. */
+  dropped(message: Message, cause: "queue_full" | "too_large"): void {
+    this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+    const wasOwed = message.qos > 0 &&
+      this.members.all.some((member) =>
+        member.qos > 0 && member.session.outbox.connected && member.mayReceive(message)
+      );
+    if (wasOwed) this.context.subscriberLosses.ofShare(this, cause);
   }
 
   #suits(member: Member, outgoing: Outgoing): boolean {
@@ -401,6 +412,10 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
 
   lost(): void {
     this.context.counters.shareDropped("storage_full");
+  }
+
+  reportLoss(): void {
+    this.context.subscriberLosses.ofShare(this, "storage_full");
   }
 
   get fromMemory(): MemoryRecipient | undefined {

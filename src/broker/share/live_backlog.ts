@@ -14,6 +14,7 @@ export class LiveBacklog implements Borrower {
   constructor(
     private readonly group: BurstReader & {
       overflowed(): void;
+      dropped(message: Message, cause: "queue_full"): void;
       lastChance(oldest: Outgoing): boolean;
     },
     private readonly context: Context,
@@ -62,10 +63,11 @@ export class LiveBacklog implements Borrower {
   }
 
   dropOldest(): void {
-    const placed = this.group.lastChance(this.first!);
+    const oldest = this.first!;
+    const placed = this.group.lastChance(oldest);
     this.shift();
     if (placed) return;
-    this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+    this.group.dropped(oldest.message, "queue_full");
     this.group.overflowed();
   }
 }

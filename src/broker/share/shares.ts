@@ -153,6 +153,7 @@ export class Shares {
 
   forgetIfEmpty(group: ShareGroup): void {
     if (group.size > 0 || group.kept) return;
+    this.context.subscriberLosses.absenceEnded(group.name);
     this.#matching.clear();
     if (group.readsChannels) return;
     this.#groups.delete(group.name);

@@ -2,6 +2,7 @@
  * Finds what this broker's bridges report of it: its problems, and those warnings of its page that mean lost
  * data or jobs that nobody does. It needs no page, never waits, and visits no sessions.
  */
+import { SUBSCRIBER_LOSS } from "../../broker/drops/subscriber_losses.ts";
 import type { GatewayFinding } from "../../broker/peers/gateways/health_format.ts";
 import {
   lacksConsumer,
@@ -43,7 +44,8 @@ export class OwnFindings {
     const distinct = new Map([...ofProblems, ...this.#warnings()].map((each) => [`${each}`, each]));
     const kinds = [...Map.groupBy(distinct.values(), ([kind]) => kind).values()];
     const findings = [...kinds.map(([first]) => first), ...kinds.flatMap((same) => same.slice(1))];
-    return { problems: problems.length, findings };
+    // Dropped messages give a gateway the state `warnings`, and not `problems`.
+    return { problems: problems.filter(({ kind }) => kind !== SUBSCRIBER_LOSS).length, findings };
   }
 
   /** A client chooses the name of an AMQP queue, and often puts its id there, so none is sent. */

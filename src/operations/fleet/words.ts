@@ -42,6 +42,7 @@ const WORDS = new Map(Object.entries({
   slow_link: "Bridge % is slower than its link allows",
   sparkplug_certificates: "A Sparkplug certificate is not stored",
   storage: "Storage % fails to write or read, or is damaged. Check its disk",
+  subscriber_loss: "Its subscribers have lost acknowledged messages in the last hour",
   suspended_binding: "An AMQP binding is suspended, because its user lacks the permission",
   tokens: "It cannot check tokens",
   unstored_sessions: "Durable sessions are not stored, because storage is full",

@@ -72,7 +72,13 @@ export class AlertService {
       const findings = this.sources.problems()
         .filter(({ severity, alert }) => severity !== "warning" || alert !== undefined)
         .map(({ kind, subject, text, namingText, alert }) => (
-          { kind, subject: subject || "process", text, namingText, ...alert }
+          {
+            kind,
+            subject: subject || "process",
+            text,
+            namingText: alert && "text" in alert ? undefined : namingText,
+            ...alert,
+          }
         ));
       this.alerts.found(findings);
       this.#examineIn(findings.some(({ text }) => text) ? EXAMINE_MS.wrong : EXAMINE_MS.well);

@@ -1,7 +1,13 @@
 /** The notes about logins, clients, retention and what operators see. */
 import { createHash } from "node:crypto";
 import { userFault } from "../../passwords/user_fault.ts";
-import { IMPORTED_LINE_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES, USER_NOTES } from "./rows.ts";
+import {
+  ALERT_NOTES,
+  IMPORTED_LINE_NOTES,
+  OPERATIONS_NOTES,
+  TOKEN_KEY_NOTES,
+  USER_NOTES,
+} from "./rows.ts";
 import { noteKind } from "./kind.ts";
 import {
   count,
@@ -91,6 +97,28 @@ export const CLIENT_PRESENCE = noteKind({
     ),
   }),
   effect: "the client has no presence until it connects again",
+});
+
+/** What subscribers have lost lately, by cause. `endsAt` is the Unix time in ms at which the alert ends. */
+export const SUBSCRIBER_LOSSES = noteKind({
+  store: ALERT_NOTES,
+  topics: /^losses\/recent$/,
+  shape: fields({
+    causes: mapOf(count),
+    names: listOf(text),
+    announced: text,
+    isDue: flag,
+    endsAt: integer,
+  }),
+  effect: "an alert about the lost messages of subscribers ends early",
+});
+
+/** The digests of the names of the absent subscribers whose losses have raised that alert. */
+export const TOLD_ABSENCES = noteKind({
+  store: ALERT_NOTES,
+  topics: /^losses\/absent$/,
+  shape: listOf(text),
+  effect: "an absent subscriber that loses messages raises its alert again",
 });
 
 /** Each mark says that all below an offset or row id was stored by a time, in nanoseconds. */

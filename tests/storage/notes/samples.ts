@@ -179,6 +179,14 @@ export const SAMPLES: readonly Sample[] = [
   samples(broker.IMPORTED_OFFSETS, "log", [], [[1, 4]]),
   samples(broker.CLOSED_DEAD_LETTERS, "closed/jobs", [], [[1, 4]]),
   samples(broker.PURGED_DEAD_LETTERS, "purged/jobs", [], [[1, 4]]),
+  samples(broker.SUBSCRIBER_LOSSES, "losses/recent", {
+    causes: { queue_full: 40 },
+    names: ['"billing"'],
+    announced: "",
+    isDue: true,
+    endsAt: MS,
+  }),
+  samples(broker.TOLD_ABSENCES, "losses/absent", ["c2FndWlu"]),
   samples(broker.METRIC_HISTORY, "history/c2F", {
     agesMs: [60_000, 0],
     series: { a: [null, 1.5] },

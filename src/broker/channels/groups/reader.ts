@@ -473,7 +473,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
           session.access.rules.verbs(this.channel.name).includes("read")) && !mayRead(session);
     const tooLarge = sessions.some((session) => session.outbox.connected && mayRead(session));
     if (tooLarge && !sessions.some(({ durable }) => durable)) {
-      this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+      this.group.dropped(message, "too_large");
       this.#logSkipped(record);
     } else if (sessions.length === 0 || !sessions.every(narrowedAway)) {
       if (offset > this.#heldAt) this.#logHeld(record);

@@ -45,6 +45,8 @@ export abstract class GeneralPublication implements Backpressure {
   protected retainsAtOnce = false;
   /** The recipients that get the message from memory, because `logRow` found no room. */
   protected fromMemory: readonly MemoryRecipient[] | undefined;
+  /** The recipients that lose the message for that reason, unless the publish is refused. */
+  #losers: Recipient[] | undefined;
   #pending = 0;
   #failure: StorageFailure | undefined;
   #written: Provider[] = [];
@@ -170,7 +172,7 @@ export abstract class GeneralPublication implements Backpressure {
   #noRoomInLog(): void {
     const { publisher, accepted: { subscribers, groups, copies }, recipients } = this;
     const { broadcastLog } = publisher.destinations;
-    this.fromMemory = broadcastLog.noRoom(recipients);
+    this.fromMemory = broadcastLog.noRoom(recipients, this.#losers = []);
     const others = subscribers.length + groups.length - recipients.length + this.fromMemory.length;
     // An AMQP publisher is itself the first of the copies.
     if (this.required !== undefined || others > 0 || copies.length > 1) return;
@@ -278,6 +280,7 @@ export abstract class GeneralPublication implements Backpressure {
       return;
     }
     for (const copies of this.accepted.copies) copies.accepted();
+    this.#losers?.forEach((each) => each.reportLoss?.());
     if (this.callback.taken !== undefined) this.#reportTaken();
     publisher.stored(this.accepted.channel, this.message, this.callback, this.token);
     this.answered((this.logRow?.offset ?? 0) > 0);

@@ -1,0 +1,305 @@
+/** Which dropped messages raise `subscriber_loss`, what it says, and how often. */
+import assert from "node:assert/strict";
+import { SubscriberLosses } from "../../src/broker/drops/subscriber_losses.ts";
+import { cheapHash } from "../auth/cheap_hash.ts";
+import { ManualTime } from "../broker/rig.ts";
+import { ask, basic } from "../support/http.ts";
+import { DAY, HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+import { DOCUMENTED } from "./drop_reasons.ts";
+
+const SMALL_QUEUES = {
+  limits: "max_message_size: 32KiB\nsession_queue_bytes: 64KiB\nburst_bytes: 0",
+};
+const SMALL_STORAGE = {
+  limits: "max_message_size: 128KiB\nsession_queue_bytes: 8MiB",
+  providerKeys: "max_bytes: 1MiB",
+};
+const SHARE = "$share/desk/a";
+
+class Site extends InProcessServer {
+  #phone: WireClient;
+  readonly #heard = new Set<string>();
+
+  static async open(options = SMALL_QUEUES): Promise<Site> {
+    const site = new Site({ alerts: "broker: true", ...options });
+    const viewer = `viewer:${cheapHash("secret")}:/v1/operations/overview\n`;
+    Deno.writeTextFileSync(`${site.place.directory}/operators`, viewer, { append: true });
+    await site.start();
+    return site;
+  }
+
+  override async start(): Promise<void> {
+    await super.start();
+    this.#phone = await this.subscriber("phone", "$SYS/alerts/broker/subscriber_loss/process", {
+      sessionExpiry: 0,
+    }, 0);
+  }
+
+  override stop(): Promise<void> {
+    this.#phone.close();
+    return super.stop();
+  }
+
+  connect(clientId: string, more = {}): Promise<WireClient> {
+    const properties = { sessionExpiry: 604_800, ...more };
+    return WireClient.connected(this.port, { clientId, cleanStart: false, properties });
+  }
+
+  async subscriber(clientId: string, filter: string, properties = {}, qos = 1) {
+    const client = await this.connect(clientId, properties);
+    await client.subscribe({ packetId: 1, subscriptions: [{ filter, qos }] });
+    while ((await client.next()).type !== "suback");
+    return client;
+  }
+
+  /** Subscribes, and leaves without an acknowledgement. */
+  async visit(clientId: string, filter: string, properties = {}): Promise<void> {
+    (await this.subscriber(clientId, filter, properties)).close();
+    await until("the absence", () => this.broker.sessions.get(clientId).link === undefined);
+  }
+
+  async send(topic: string, count: number, more = {}): Promise<void> {
+    for (; count > 0; count -= 5) {
+      await this.publish(...Array(Math.min(5, count)).fill([topic, "x".repeat(10_000), more]));
+    }
+  }
+
+  /** Lets time pass, and returns the new messages of the alert: its figures, or "resolved". */
+  async alerts(afterMs = 20 * SECOND): Promise<string[]> {
+    for (const ms of [afterMs, 4 * SECOND, 4 * SECOND]) {
+      await this.time.leap(ms);
+      await this.written();
+    }
+    const before = this.#heard.size;
+    await this.#phone.pingreq();
+    for (let packet; (packet = await this.#phone.next()).type === "publish";) {
+      this.#heard.add(new TextDecoder().decode(packet.payload));
+    }
+    return [...this.#heard].slice(before).map((text) => JSON.parse(text))
+      .map(({ state, value }) => state === "firing" ? value.split("So far: ")[1] : state);
+  }
+
+  /** Storage commits in order, so this waits for the writes that have begun. */
+  written(): Promise<void> {
+    return new Promise((settled) =>
+      this.broker.providers.get("store").submit({ rows: [], bytes: 0, settled })
+    );
+  }
+
+  /** Starts again with what the database holds now, as after a kill. */
+  async crash(downtimeMs: number): Promise<void> {
+    const { database } = this.place;
+    await this.written();
+    this.sql(`VACUUM INTO '${database}.copy'`);
+    await this.stop();
+    Deno.renameSync(`${database}.copy`, database);
+    this.time.passAtOnce(downtimeMs);
+    await this.start();
+  }
+
+  async counted(reason: string): Promise<number> {
+    const where = { hostname: "127.0.0.1", port: this.operationsPort };
+    const { body } = await ask(where, "/metrics", basic("operator", "secret"));
+    const series = reason.replace(/ (\w+)/, '{cause="$1"}');
+    return Number(body.split(`\n${series} `)[1].split("\n")[0]);
+  }
+}
+
+const ofQueue = (count: number) => `${count} messages to a full queue (session_queue_bytes)`;
+const ofStorage = (count: number) => `up to ${count} messages to full storage (max_bytes)`;
+const ofSize = (count: number) => `${count} messages to a client's Maximum Packet Size`;
+
+const away = (count: number, ...filters: string[]) => async (site: Site) => {
+  for (const [i, filter] of filters.entries()) await site.visit(`reader${i}`, filter);
+  await site.send("a", count);
+};
+
+const connected = (filter: string, properties: object) => async (site: Site) => {
+  using _reader = await site.subscriber("reader", filter, properties);
+  await site.send("a", 20);
+};
+
+async function fillStorage(site: Site): Promise<void> {
+  using filler = await WireClient.connected(site.port);
+  let packetId = 0;
+  do {
+    const topic = `filler/${++packetId}`;
+    await filler.publish({ topic, payload: "x".repeat(5_000), retain: true, qos: 1, packetId });
+  } while (!((await filler.expect("puback")).reasonCode >= 0x80));
+}
+
+const withNothingToEvict = (filter: string) => async (site: Site) => {
+  await site.visit("reader", filter);
+  await fillStorage(site);
+  await site.send("a", 5);
+};
+
+const OF_SESSIONS = "saguin_session_deliveries_dropped_total";
+const DROPS = [
+  [`${OF_SESSIONS} session_queue_full`, SMALL_QUEUES, away(20, "a", "+"), ofQueue],
+  ["saguin_deliveries_refused_total", SMALL_QUEUES, connected("a", {}), ofQueue],
+  [`${OF_SESSIONS} too_large`, SMALL_QUEUES, connected("a", { maximumPacketSize: 500 }), ofSize],
+  [`${OF_SESSIONS} no_shared_member`, SMALL_QUEUES, async (site: Site) => {
+    const reader = await site.subscriber("reader", SHARE, { sessionExpiry: 0 });
+    await site.send("a", 20);
+    return reader;
+  }, ofQueue],
+  [`${OF_SESSIONS} storage_full`, SMALL_STORAGE, withNothingToEvict("a"), ofStorage],
+  ["saguin_shares_dropped_total backlog_full", SMALL_QUEUES, away(20, SHARE), ofQueue],
+  ["saguin_shares_dropped_total storage_full", SMALL_STORAGE, withNothingToEvict(SHARE), ofStorage],
+  ["saguin_deliveries_evicted_total", SMALL_STORAGE, away(120, "a", SHARE), ofStorage],
+  [
+    "saguin_deliveries_evicted_total",
+    { ...SMALL_STORAGE, provider: "memory" },
+    away(120, "a", SHARE),
+    ofStorage,
+  ],
+] as const;
+
+for (const [reason, options, cause, words] of DROPS) {
+  Deno.test(`${reason} raises one alert with the number and the cause, on ${options.provider ?? "sqlite"}`, async () => {
+    await using site = await Site.open(options);
+    using _reader = await cause(site);
+    await site.time.pass(SECOND);
+    await site.written();
+    const count = await site.counted(reason);
+    assert.deepEqual(await site.alerts(), [words(count)]);
+  });
+}
+
+Deno.test("those are all the reasons for which the manual promises the alert", () => {
+  const promised = DOCUMENTED.filter(({ alert }) => alert === "subscriber_loss");
+  assert.deepEqual(
+    new Set(promised.map(({ reason }) => reason)),
+    new Set(DROPS.map(([reason]) => reason)),
+  );
+});
+
+for (const filter of ["a", SHARE]) {
+  Deno.test(`an abandoned subscriber of ${filter} raises it once for each absence, also across restarts, and hides no other`, async () => {
+    await using site = await Site.open();
+    await site.visit("abandoned", filter);
+    await site.visit("billing", "b");
+    await site.send("a", 10);
+    assert.deepEqual(await site.alerts(), [ofQueue(4)]);
+    await site.restart();
+    await site.send("a", 50);
+    assert.deepEqual(await site.alerts(50 * MINUTE), []);
+    assert.match((await site.problems("subscriber_loss"))[0], / 54 messages/);
+    await site.send("a", 5);
+    assert.deepEqual(await site.alerts(10 * MINUTE), ["resolved"]);
+    await site.crash(DAY);
+    await site.send("a", 5);
+    assert.deepEqual(await site.alerts(), []);
+    await site.send("b", 8);
+    await site.send("a", 5);
+    assert.deepEqual(await site.alerts(), [ofQueue(2)]);
+    await site.visit("abandoned", filter);
+    await site.crash(0);
+    await site.send("a", 10);
+    assert.match(`${await site.alerts()}`, /^\d+ messages to a full queue \(\w+\)$/);
+  });
+}
+
+Deno.test("a loss just before a kill is told a day later, also from full storage", async () => {
+  for (
+    const [options, cause] of [[SMALL_QUEUES, away(7, "a")], [SMALL_STORAGE, away(120, "a")], [
+      SMALL_STORAGE,
+      withNothingToEvict("a"),
+    ]]
+  ) {
+    await using site = await Site.open(options);
+    await cause(site);
+    await site.written();
+    await site.crash(DAY);
+    assert.match(`${await site.alerts()}`, /\d messages? to/);
+  }
+});
+
+Deno.test("the page names an evicted client within the operator's scopes, and its return counts nothing twice", async () => {
+  await using site = await Site.open(SMALL_STORAGE);
+  await site.visit("valve", "b");
+  await site.visit("idle", "c");
+  await site.send("b", 3);
+  await site.restart();
+  await away(120, "a")(site);
+  await site.alerts();
+  const shown = await site.problems("subscriber_loss");
+  assert.match(shown[0], /They were for "reader0", "valve"$/);
+  const { body } = await site.request("overview/status", "GET", "viewer");
+  assert.match(body, /Subscribers have lost/);
+  assert.doesNotMatch(body, /valve/);
+  const { counters, subscriberLosses } = site.broker.context;
+  using _valve = await site.connect("valve");
+  await until("the gaps", () => counters.sessionDeliveriesDropped.get("storage_full") === 3);
+  assert.deepEqual(await site.alerts(), []);
+  assert.deepEqual(subscriberLosses.note.causes, { storage_full: counters.deliveriesEvicted });
+});
+
+Deno.test("a message in flight is lost if its client returns with a smaller Maximum Packet Size", async () => {
+  await using site = await Site.open();
+  using first = await site.subscriber("reader", "a");
+  await site.send("a", 2);
+  for (const _ of [1, 2]) await first.expect("publish");
+  using _second = await site.connect("reader", { maximumPacketSize: 500 });
+  assert.deepEqual(await site.alerts(), [ofSize(2)]);
+});
+
+Deno.test("expiry, a clean start, Forget, QoS 0 and a session that is not durable raise none", async () => {
+  await using site = await Site.open();
+  for (const [clientId, sessionExpiry] of [["expiring", 60], ["clean", 600], ["forgotten", 600]]) {
+    for (const filter of ["a", `$share/${clientId}/a`]) {
+      await site.visit(clientId, filter, { sessionExpiry });
+    }
+  }
+  await site.visit("late", "b");
+  await site.send("a", 3);
+  await site.send("b", 3, { properties: { messageExpiry: 5 } });
+  using _stalled = await site.subscriber("stalled", "c", { sessionExpiry: 0 });
+  using _small = await site.subscriber("small", "c", { maximumPacketSize: 500 }, 0);
+  await site.send("c", 20);
+  using _clean = await WireClient.connected(site.port, { clientId: "clean" });
+  assert.equal(await site.act("forget-session", { client_id: "forgotten" }), 200);
+  await site.time.leap(2 * MINUTE);
+  using _late = await site.connect("late");
+  const { counters } = site.broker.context;
+  await until(
+    "the drops",
+    () => counters.deliveriesExpired === 3 && counters.sharesDropped.get("no_member_left") === 9,
+  );
+  assert.deepEqual(await site.alerts(), []);
+});
+
+Deno.test("a publish that full storage refuses is no loss", async () => {
+  await using site = await Site.open(SMALL_STORAGE);
+  await site.visit("reader", "a");
+  await fillStorage(site);
+  await assert.rejects(site.send("a", 1, { retain: true }));
+  assert.deepEqual(await site.alerts(), []);
+});
+
+Deno.test("a garbled note of the losses costs only a repeated alert", async () => {
+  await using site = await Site.open();
+  await away(10, "a")(site);
+  await site.alerts();
+  await site.stop();
+  site.sql("UPDATE latest_values SET payload = x'7b' WHERE topic LIKE 'losses/%'");
+  await site.start();
+  await site.send("a", 2);
+  assert.equal((await site.alerts()).at(-1), ofQueue(2));
+});
+
+Deno.test("a fleet whose queues fill one after the other causes a message every five minutes, and a small note", () => {
+  const time = new ManualTime();
+  const losses = new SubscriberLosses(time);
+  const texts = new Set();
+  for (let ms = 0; ms < HOUR; ms += SECOND) {
+    losses.ofSession({ clientId: `device${ms}`, durable: true }, "queue_full");
+    time.passAtOnce(SECOND);
+    for (const { alert } of losses.problems()) if (alert) texts.add(alert.text);
+  }
+  assert.equal(texts.size, 15);
+  assert.ok(JSON.stringify([losses.note, losses.absences.digests]).length < 24_000);
+});
