@@ -41,7 +41,21 @@ interface AclStreams {
 const DONE = 0;
 const REFUSED = 1;
 
-export async function aclCommand(command: AclCommand, given: AclStreams): Promise<number> {
+const FILES_ONLY = "note: this describes the files, not the running broker, " +
+  "which needs a reload for changed rules, and a restart if the key acl_file has changed\n";
+
+/** @param isTerminal true if a person reads standard error, and not a script */
+export async function aclCommand(
+  command: AclCommand,
+  given: AclStreams,
+  isTerminal = false,
+): Promise<number> {
+  const code = await describe(command, given);
+  if (code === DONE && isTerminal && !command.json) given.stderr(FILES_ONLY);
+  return code;
+}
+
+async function describe(command: AclCommand, given: AclStreams): Promise<number> {
   const loading = loadConfiguration(command.file, given.options);
   if ("findings" in loading) {
     given.stderr(loading.findings);

@@ -147,9 +147,9 @@ export async function main(argv: readonly string[], given: Dependencies): Promis
     case "init":
       return await (await import("./init.ts")).init(command.directory, on);
     case "acl":
-      return await (await import("./acl.ts")).aclCommand(command, on);
+      return await (await import("./acl.ts")).aclCommand(command, on, Deno.stderr.isTerminal());
     case "passwd":
-      return await (await import("./passwd.ts")).passwd(command, on);
+      return await (await import("./passwd.ts")).passwd(command, on, Deno.stderr.isTerminal());
     case "check-storage":
       return await (await import("./storage/check_storage.ts")).checkStorage(command.path, on);
     case "channels":

@@ -28,7 +28,15 @@ const NEW_FILE_MODE = 0o600;
 const SERVICE_FILE_MODE = 0o640;
 const SET_GROUP_ID = 0o2000;
 
-export async function passwd(command: PasswdCommand, on: PasswdStreams): Promise<number> {
+const NEEDS_RELOAD = "note: a running broker applies this change only when you reload it, " +
+  "with systemctl reload saguin or SIGHUP\n";
+
+/** @param isTerminal true if a person reads standard error, and not a script */
+export async function passwd(
+  command: PasswdCommand,
+  on: PasswdStreams,
+  isTerminal = false,
+): Promise<number> {
   try {
     const before = readText(command.file);
     if (before === undefined && command.verb !== "add") {
@@ -38,6 +46,7 @@ export async function passwd(command: PasswdCommand, on: PasswdStreams): Promise
     const edited = await edit(before ?? "", command, on);
     if ("fault" in edited) return refuse(on, command, edited.fault);
     writePasswordFile(command.file, edited.text);
+    if (isTerminal) on.stderr(NEEDS_RELOAD);
     return DONE;
   } catch (error) {
     if (!(error instanceof Error) || !(error.name in Deno.errors)) throw error;

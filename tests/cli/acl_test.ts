@@ -35,7 +35,10 @@ interface Options {
   readonly files?: Readonly<Record<string, string>>;
 }
 
-async function run({ user, clientId, json = false, input, files = {} }: Options) {
+async function run(
+  { user, clientId, json = false, input, files = {} }: Options,
+  isTerminal = false,
+) {
   const present: Record<string, string> = { "/c.yaml": CONFIGURATION, "/acl.yaml": ACL, ...files };
   const outcome = { stdout: "", stderr: "" };
   const code = await aclCommand({ kind: "acl", file: "/c.yaml", user, clientId, json }, {
@@ -60,7 +63,7 @@ async function run({ user, clientId, json = false, input, files = {} }: Options)
         return new TextEncoder().encode(present[path]);
       },
     },
-  });
+  }, isTerminal);
   return { code, ...outcome };
 }
 
@@ -264,4 +267,10 @@ Deno.test("what a terminal would act on is printed in escapes", async () => {
   const { stdout } = await run({ user: "m-\x1b[31m", clientId: "\x07" });
   // deno-lint-ignore no-control-regex
   assert.doesNotMatch(stdout, /[\x00-\x09\x0b-\x1f\x7f-\x9f]/);
+});
+
+Deno.test("on a terminal, a note says that the running broker may differ from the files", async () => {
+  const [piped, shown] = [await run({ user: "ann" }), await run({ user: "ann" }, true)];
+  assert.deepEqual({ ...shown, stderr: "" }, piped);
+  assert.match(shown.stderr, /^note: this describes the files, not the running broker/);
 });

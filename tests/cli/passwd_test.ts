@@ -14,7 +14,7 @@ function command(verb: string, ...operands: readonly string[]): PasswdCommand {
 }
 
 /** Runs a command; `typed` is what the operator answers to the prompts, if anything. */
-async function run(read: PasswdCommand, typed?: readonly string[]) {
+async function run(read: PasswdCommand, typed?: readonly string[], isTerminal = false) {
   const outcome = { stdout: "", stderr: "", prompts: [] as string[] };
   const code = await passwd(read, {
     stdout: (text) => outcome.stdout += text,
@@ -26,7 +26,7 @@ async function run(read: PasswdCommand, typed?: readonly string[]) {
         return Promise.resolve(typed);
       },
     },
-  });
+  }, isTerminal);
   assert.ok(!outcome.stdout.includes("$7$") && !outcome.stderr.includes("$7$"), "no hash is shown");
   for (const word of SECRET.split(" ")) {
     assert.ok(!(outcome.stdout + outcome.stderr).includes(word), "no password is shown");
@@ -210,4 +210,18 @@ Deno.test("a file that is no text is left alone", () =>
     const outcome = await run(command("add", file, "a", SECRET));
     assert.match(outcome.stderr, /: it is not UTF-8 text; save it as UTF-8\n$/);
     assert.deepEqual(Deno.readFileSync(file), Uint8Array.of(0x61, 0xff, 0x3a));
+  }));
+
+Deno.test("on a terminal, a change mentions the reload", () =>
+  inDirectory(async (file) => {
+    const stderrOf = async (verb: string, isTerminal: boolean) =>
+      (await run(
+        { kind: "passwd", verb, file, user: "ann" } as PasswdCommand,
+        [SECRET],
+        isTerminal,
+      )).stderr;
+    assert.equal(await stderrOf("add", false), "");
+    assert.equal(await stderrOf("list", true), "");
+    assert.match(await stderrOf("delete", true), /^note: .* reload/);
+    assert.doesNotMatch(await stderrOf("delete", true), /reload/);
   }));
