@@ -1,5 +1,6 @@
 /** Compares two configurations key by key, to find the changes that a reload cannot apply. */
-import type { Block, Settings } from "./settings.ts";
+import { isDeepStrictEqual } from "node:util";
+import { type Block, routesIn, type Settings } from "./settings.ts";
 
 /**
  * The last parts of the keys that a reload applies in any section. `settingsInForce` handles the
@@ -9,6 +10,35 @@ const RELOADED = new Set(["log_level", "same_origin", "allowed_origins", "allowe
 
 export function waitingForRestart(inForce: Settings, now: Settings): string[] {
   return changedKeys(inForce, now).filter((path) => !RELOADED.has(path.split(".").at(-1)!));
+}
+
+/**
+ * Like `waitingForRestart`, but without the values that are only spelled differently, such as `60s`
+ * for `1m`. Routes are named by their tables, since a removal changes the numbers of the others.
+ */
+export function changedByRestart(inForce: Settings, now: Settings): string[] {
+  const waiting = waitingForRestart(inForce, now);
+  if (waiting.length === 0) return [];
+  const [before, after] = [values(inForce), values(now)];
+  const keys = waiting.filter((path) =>
+    !before.has(path) || !isDeepStrictEqual(before.get(path), after.get(path))
+  );
+  const others = keys.filter((path) => !path.startsWith("ingest.routes["));
+  if (others.length === keys.length) return keys;
+  // A route that a reload has applied is the same object in both.
+  const held = new Set(routesIn(inForce)).symmetricDifference(new Set(routesIn(now)));
+  return [
+    ...others,
+    ...new Set(held.values().map((route) => `ingest.routes of table ${route.text("table")}`)),
+  ];
+}
+
+function values(block: Block, into = new Map<string, unknown>()): Map<string, unknown> {
+  for (const { path, value } of block.settings.values()) into.set(path, value);
+  for (const under of [...block.blocks.values(), ...block.lists.values()].flat()) {
+    values(under, into);
+  }
+  return into;
 }
 
 /**

@@ -13,10 +13,12 @@ import { Slots } from "../../platform/async/slots.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import type { Log } from "../../platform/log/log.ts";
 import { type Doubt, doubt, type Problem } from "../../platform/problem.ts";
+import type { Clock } from "../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type { EditsCopy } from "./edits_copy.ts";
 import { type Prepare, reload, type RunningSettings } from "./reload.ts";
+import { RestartWait } from "./restart_wait.ts";
 
 /** How often the broker looks whether the page's file is there, and whether its copy is behind. */
 const LOOK_EVERY_MS = 30_000;
@@ -31,12 +33,14 @@ export interface ReloadParts {
   readonly ofEdits: readonly Prepare[];
   readonly provider: (name: string) => Provider | undefined;
   readonly timers: Timers;
+  readonly clock: Clock;
 }
 
 /** Holds the settings of a running broker. Reloads and the page's saves change them, one at a time. */
 export class Reloads implements RunningSettings, EditsStore {
   written: Settings;
   readonly #turn = new Slots(1);
+  readonly #restart: RestartWait;
   #lastSave: Promise<unknown> | undefined;
   #started: Promise<unknown> | undefined;
   #stopped = false;
@@ -51,6 +55,7 @@ export class Reloads implements RunningSettings, EditsStore {
     private readonly log: Log,
   ) {
     this.written = inForce.settings;
+    this.#restart = new RestartWait(parts.clock);
   }
 
   /** Call it once the broker is active. */
@@ -63,9 +68,14 @@ export class Reloads implements RunningSettings, EditsStore {
   reload(...first: readonly Prepare[]): Promise<boolean> {
     return this.#turn.run(async () => {
       const isReloaded = await reload(this, this.room, [...first, ...this.parts.all], this.log);
-      if (isReloaded) await this.#updateCopy();
+      if (isReloaded) await this.#changed();
       return isReloaded;
     });
+  }
+
+  #changed(): Promise<void> {
+    this.#restart.update(this.inForce.settings, this.written);
+    return this.#updateCopy();
   }
 
   get #provider(): Provider | undefined {
@@ -95,6 +105,10 @@ export class Reloads implements RunningSettings, EditsStore {
   }
 
   problems(): (Problem | Doubt)[] {
+    return [...this.#restart.problems(), ...this.#problemsOfCopy()];
+  }
+
+  #problemsOfCopy(): (Problem | Doubt)[] {
     if (this.#provider === undefined) return [];
     return this.#copy?.isRead ? this.#copy.problems() : [doubt("edits_file", "")];
   }
@@ -130,7 +144,7 @@ export class Reloads implements RunningSettings, EditsStore {
       try {
         await save(change, mayDeleteRows, this, { room, parts, log, copy: this.#copy });
       } finally {
-        if (this.written !== written) await this.#updateCopy();
+        if (this.written !== written) await this.#changed();
       }
     });
   }

@@ -135,6 +135,7 @@ export class Services {
       ofEdits: [reloadWithLimits(retention, tables), this.#alerts.reload],
       provider: (name) => this.#broker.providers.get(name),
       timers: this.context.timers,
+      clock: this.context.clock,
     };
   }
 
