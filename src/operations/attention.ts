@@ -44,10 +44,14 @@ export async function allProblems(
 }
 
 /** Returns the lines of the page's "Needs attention". */
-export async function needsAttention(dashboard: Dashboard, namesClients: boolean) {
+export async function needsAttention(
+  dashboard: Dashboard,
+  namesClients: boolean,
+  showsAcl: boolean,
+) {
   const all = (await allProblems(dashboard, await dashboard.stats(), namesClients))
-    .map(({ kind, severity, subject, text, namingText }) => (
-      { kind, severity, subject, text: namesClients && namingText || text }
+    .map(({ kind, severity, subject, text, namingText, aclText }) => (
+      { kind, severity, subject, text: showsAcl && aclText || namesClients && namingText || text }
     ))
     .sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {

@@ -52,6 +52,7 @@ export class ProblemList {
       ...providers.values().flatMap((provider) => this.#ofGarbled(provider, "warning", now)),
       ...ofMemory(),
       ...this.ofServices(),
+      ...this.#ofMissingRules(now),
       ...ofReaders(this.broker),
       ...this.broker.context.subscriberLosses.problems(),
       ...ofUnstoredSessions(this.broker),
@@ -122,6 +123,13 @@ export class ProblemList {
       ? critical("storage", name, text)
       : warning("garbled_state", name, text);
     yield { ...problem, alert: { atOnce: true } };
+  }
+
+  *#ofMissingRules(now: number): Iterable<Problem | Doubt> {
+    if (this.configuration.mqtt.aclFile === undefined) return;
+    const { channels, context: { counters: { missingRules } } } = this.broker;
+    yield* missingRules.problems(now);
+    yield* missingRules.doubts(channels, now - this.#startedAt);
   }
 
   #roseLately(key: string, count: number, now: number): boolean {

@@ -26,6 +26,8 @@ interface ProblemBase extends ProblemName {
   readonly text: string;
   /** Replaces `text` in published alerts, and for operators who may see topics and client ids. */
   readonly namingText?: string;
+  /** Replaces `text` for operators who may read the roles and rules of the ACL file. */
+  readonly aclText?: string;
   /** Makes a warning an alert too, and says where the alert's name differs from the problem's. */
   readonly alert?: Partial<ProblemName> & {
     readonly atOnce?: boolean;

@@ -83,6 +83,7 @@ function overlay(rules: ClientRules, own: ReadRules): ClientRules {
     maySubscribe: own.maySubscribe,
     mayRead: own.mayRead,
     mayPublish: rules.mayPublish.bind(rules),
+    missingRule: rules.missingRule?.bind(rules),
     mayPublishKey: rules.mayPublishKey.bind(rules),
     deniesKey: rules.deniesKey.bind(rules),
     deniesReading: rules.deniesReading.bind(rules),

@@ -97,6 +97,8 @@ export class ToMqtt implements Elsewhere {
       ? permissions.mayPublishTo(user, topic, empty)
       : permissions.writesKey(user, topic, empty);
     if (!granted) {
+      const rules = permissions.rulesOf(user);
+      if (rules && !rules.deniesKey(topic)) publisher.reportMissingRule(topic, rules);
       publisher.refuse({ topic }, "", { ...NOBODY_WAITS, user: userOf(user!) }, 0, NO_GRANT);
       return refuse(Reply.AccessRefused, NO_GRANT.reason);
     }

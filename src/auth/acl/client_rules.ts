@@ -8,11 +8,22 @@ import type { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import type { AskedRights } from "./asked_rights.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./file/document.ts";
+import { channelRulesFor } from "./file/taken_topics.ts";
 import type { Grants, WithheldRule } from "./grants.ts";
 import { splitAtDots, type WholeLevels } from "./key_patterns.ts";
 import { QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
+
+/** The `channel` rule that would give a role back what a channel has taken from a `topic` rule. */
+export interface MissingChannelRule {
+  readonly channel: string;
+  readonly role: string;
+  /** The filter of the `topic` rule, still with `%u` and `%c`. */
+  readonly filter: string;
+  /** Returns the rule in YAML, which is too slow for every refusal. */
+  readonly text: () => string;
+}
 
 /** One client's permissions. `channel` is undefined for a topic that belongs to no channel. */
 export interface ClientRules {
@@ -20,6 +31,8 @@ export interface ClientRules {
   readonly asked?: AskedRights;
   /** In a `latest` channel, an `empty` payload deletes the value and needs `delete`. */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
+  /** Explains a refused publish, if a `topic` rule allows it and the client has no rule for `channel`. */
+  missingRule?(topic: string, channel: string): MissingChannelRule | undefined;
   /**
    * Whether the client may publish with the AMQP routing key of `topic`. This check is needed
    * because different topics can share a key: `a.b/c` and `a/b/c` both become `a.b.c`.
@@ -144,6 +157,24 @@ export class GrantedRules implements ClientRules {
     if (this.grants === undefined) return false;
     const deletes = empty && channel !== undefined && this.channels.get(channel)?.type === "latest";
     return this.grants.includes(deletes ? "delete" : "write", topic, channel);
+  }
+
+  missingRule(topic: string, channel: string): MissingChannelRule | undefined {
+    const { grants, holders } = this;
+    const found = this.channels.get(channel);
+    // No rule lets a client write dead letters.
+    if (found === undefined || found.type === "append" && found.deadLetterOf !== undefined) {
+      return undefined;
+    }
+    const rule = grants?.hasRuleFor(found) ? undefined : grants?.topicRuleToWrite(topic);
+    if (rule === undefined) return undefined;
+    const { role, filter, verbs } = rule;
+    return {
+      channel,
+      role,
+      filter,
+      text: () => channelRulesFor(filter, verbs, holders).get(channel)!,
+    };
   }
 
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {

@@ -135,6 +135,34 @@ export class Grants {
     return false;
   }
 
+  /** Returns a `topic` rule that would allow writing `topic` if no channel had it. */
+  topicRuleToWrite(
+    topic: string,
+  ): { role: string; filter: string; verbs: readonly Verb[] } | undefined {
+    if (this.deniesWriting(topic)) return undefined;
+    for (const role of this.roles) {
+      const filter = role.permitted("write", undefined)?.filterMatching(topic);
+      if (filter === undefined) continue;
+      const reads = role.permitted("read", undefined)?.covers(filter);
+      return { role: role.name, filter, verbs: reads ? ["read", "write"] : ["write"] };
+    }
+    const grant = this.#own.find(({ rule, filter }) =>
+      isAbout(rule, "write", undefined) && matches(filter, topic)
+    );
+    if (grant === undefined) return undefined;
+    const { rule } = grant;
+    return {
+      role: this.roles.find(({ templates }) => templates.includes(rule))!.name,
+      filter: rule.filters[this.#own.filter((each) => each.rule === rule).indexOf(grant)],
+      verbs: rule.verbs,
+    };
+  }
+
+  hasRuleFor({ name, type }: ChannelConfiguration): boolean {
+    return CHANNEL_VERBS[type].some((verb) => this.#some(verb, name)) ||
+      this.withheld.some(({ rule }) => rule.kind === "channel" && rule.channel === name);
+  }
+
   deniesWriting(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("write")?.includes(topic));
   }

@@ -3,7 +3,7 @@ import type { LoginRights, LoginTopicRule } from "../../storage/contract.ts";
 import { covers, intersects, matches } from "../../topics/filter.ts";
 import { QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 import type { PublishRates } from "../publish_rates.ts";
-import type { ChannelsByName, ClientRules } from "./client_rules.ts";
+import type { ChannelsByName, ClientRules, MissingChannelRule } from "./client_rules.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./file/document.ts";
 import type { WithheldRule } from "./grants.ts";
 import { EVERY_LEVEL, matchesKey, type WholeLevels } from "./key_patterns.ts";
@@ -56,6 +56,11 @@ export class LoginRules implements ClientRules {
     return this.#writing.find(({ filter, literal, deny }) =>
       !(literal && hasWildcard(filter)) && matchesKey(filter, topic, deny ? EVERY_LEVEL : whole)
     );
+  }
+
+  missingRule(topic: string, channel: string): MissingChannelRule | undefined {
+    const isUpToFile = this.#passesOn && this.#writeRule(topic) === undefined;
+    return isUpToFile ? this.other.missingRule?.(topic, channel) : undefined;
   }
 
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {

@@ -57,6 +57,10 @@ export class PermittedTopics {
     return found;
   }
 
+  filterMatching(topic: string): string | undefined {
+    return this.#near(topic).find((filter) => matches(filter, topic));
+  }
+
   #compare(topic: string): boolean {
     for (const filter of this.#near(topic)) {
       if (matches(filter, topic)) return true;

@@ -4,7 +4,7 @@ import type {
   TopicQuestion,
   WaitingReader,
 } from "../acl/asked_rights.ts";
-import type { ClientRules } from "../acl/client_rules.ts";
+import type { ClientRules, MissingChannelRule } from "../acl/client_rules.ts";
 import type { Feature, Verb } from "../acl/file/document.ts";
 import type { WholeLevels } from "../acl/key_patterns.ts";
 import { sharedInner } from "../../topics/filter.ts";
@@ -157,6 +157,10 @@ export class AskedRules implements ClientRules, AskedRights {
 
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean {
     return this.#may("write", topic, channel, empty);
+  }
+
+  missingRule(topic: string, channel: string): MissingChannelRule | undefined {
+    return this.file.missingRule?.(topic, channel);
   }
 
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {

@@ -9,6 +9,7 @@ import {
 import { PositionLosses } from "./losses.ts";
 import { Takeovers } from "./takeovers.ts";
 import { Sightings } from "../control_characters.ts";
+import { MissingRules } from "../refusals/missing_rules.ts";
 import { RecentRefusals } from "../refusals/recent_refusals.ts";
 import { RefusedClients } from "../refusals/refused_clients.ts";
 import { type ReasonCode, refusalName } from "../refusals/reason.ts";
@@ -169,6 +170,7 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly refusedClients = new RefusedClients();
   readonly refusedPublishers = new RefusedClients();
   readonly recentRefusals = new RecentRefusals();
+  readonly missingRules = new MissingRules();
   readonly positionLosses = new PositionLosses();
   readonly controlCharacters = new Sightings();
   /** The monotonic time at which storage may last have turned away a connection or a bridge. */

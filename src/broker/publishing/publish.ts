@@ -160,8 +160,19 @@ export class Publisher implements Pipeline {
   ): Refusal | undefined {
     if (route.kind === "refused") return route.refusal;
     if (route.kind === "control") return REQUESTS_ONLY;
-    if (rules !== undefined && !mayPublish(rules, request, route)) return NO_GRANT;
+    if (rules !== undefined && !mayPublish(rules, request, route)) {
+      this.reportMissingRule(request.topic, rules);
+      return NO_GRANT;
+    }
     return this.#propertiesRefusal(request) ?? this.#characterRefusal(request, route);
+  }
+
+  /** Call it for a publish that `rules` refuse. It raises a problem if only a `channel` rule is missing. */
+  reportMissingRule(topic: string, rules: ClientRules): void {
+    const { counters, clock } = this.context;
+    const channel = this.destinations.routes.holder(topic);
+    const missing = channel && rules.missingRule?.(topic, channel.name);
+    if (missing) counters.missingRules.refused(missing, clock.monotonic());
   }
 
   #propertiesRefusal(request: PublishRequest): Refusal | undefined {

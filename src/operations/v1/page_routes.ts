@@ -149,7 +149,11 @@ export function pageAnswers(
         id: configuration.brokerId,
         version,
         uptime_ms: Math.round(takenAt - startedAt),
-        problems: await needsAttention(dashboard, seesClients(caller)),
+        problems: await needsAttention(
+          dashboard,
+          seesClients(caller),
+          scopesAllow(caller?.scopes, "/v1/operations/acl"),
+        ),
         ...alerts.length > 0 &&
           {
             alerts: alerts.slice(0, ALERTS_SHOWN),
