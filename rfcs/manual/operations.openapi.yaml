@@ -861,6 +861,19 @@ paths:
         "200": {$ref: "#/components/responses/List"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/former-bridges:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the bridges and webhooks that have unsent messages but are no longer configured.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/overview/former-channels:
     get:
       tags: [monitoring]
@@ -1595,6 +1608,25 @@ paths:
               type: object
               required: [channel]
               properties: {channel: {type: string}, provider: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/drop-bridge:
+    post:
+      tags: [actions]
+      summary: Delete the messages that wait for a bridge or webhook which is no longer configured.
+      description: >-
+        Its buffers go. Channels keep their records and its positions. A configured bridge is refused with 409.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [bridge]
+              properties: {bridge: {type: string}}
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "202": {$ref: "#/components/responses/Done"}

@@ -30,6 +30,7 @@ export const ACTION_NAMES = [
   "dismiss-device",
   "drop-channel",
   "delete-now",
+  "drop-bridge",
 ] as const;
 
 export const MESSAGES = "/v1/operations/messages";

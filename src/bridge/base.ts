@@ -1,7 +1,7 @@
 import type { Copying } from "../broker/publishing/copies.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
-import type { Provider } from "../storage/contract.ts";
+import type { AppendStore, Provider } from "../storage/contract.ts";
 import { BRIDGE_NOTES } from "../storage/notes/rows.ts";
 import { RETRY_BUDGET } from "../storage/notes/bridge_kinds.ts";
 import { isSystem } from "../topics/filter.ts";
@@ -31,6 +31,8 @@ export abstract class BridgeBase {
   abstract readonly outbox: Pick<BridgeOutbox, "lane" | "parking" | "inFlight" | "countMemory">;
   abstract readonly retry: Retry;
   readonly stall = new BridgeStall();
+  /** The stores in which its messages on ordinary topics wait. */
+  buffers: readonly AppendStore[] = [];
   connections = 0;
   /** The time at which the link last came up or went down, in ms on the monotonic clock. */
   changedAt: number;
@@ -83,6 +85,7 @@ export abstract class BridgeBase {
       new Note(this.home, RETRY_BUDGET, this.deps.settings.name, "parked", "budget"),
     );
     const history = await RuleHistory.load(this.deps, this.broker, this.home);
+    this.buffers = history.buffers;
     for (const settings of this.deps.settings.rules) {
       if (settings.direction === "in") continue;
       const rule = new OutboundRule(settings, this.rules, this.deps, this.broker.peers.relays);

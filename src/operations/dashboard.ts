@@ -1,4 +1,5 @@
 /** Provides the page's data: the current statistics, cached for one second, and their history. */
+import type { FormerBridges } from "../bridge/former/former_bridges.ts";
 import type { Alerts } from "../alerts/alerts.ts";
 import { type Plot, plotTotal } from "../broker/diagnostics/counter_table.ts";
 import { BROKER_COUNTERS } from "../broker/diagnostics/counters.ts";
@@ -42,6 +43,7 @@ export interface DashboardDependencies {
   readonly seekable?: (bridge: string) => SeekableBridge | undefined;
   /** Returns undefined if there is no such bridge. */
   readonly parked?: (bridge: string) => ParkedView | undefined;
+  readonly formerBridges?: FormerBridges;
   readonly outbound?: () => readonly OutboundView[];
   /** Returns undefined if no table is configured. */
   readonly ingest?: () => Ingest | undefined;

@@ -1,7 +1,7 @@
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import type { Configuration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
-import { channelFile } from "../storage/snapshot/files/file_names.ts";
+import { channelOfFile } from "../storage/snapshot/files/file_names.ts";
 
 /** Returns true if an earlier run has left this internal store. To open a store would create it. */
 export function hasEarlierStore(
@@ -9,9 +9,16 @@ export function hasEarlierStore(
   storage: Configuration["storage"],
   store: string,
 ): boolean {
+  return earlierStores(provider, storage).includes(store);
+}
+
+/** Returns the names of stores that earlier runs have left. All unopened ones with data are among them. */
+export function earlierStores(
+  provider: Provider,
+  storage: Configuration["storage"],
+): readonly string[] {
   const settings = storage.providers.get(provider.name);
   const folder = settings?.type === "memory" ? settings.snapshotDir : undefined;
-  return folder === undefined
-    ? provider.unopened?.includes(store) === true
-    : existsSync(`${folder}/${channelFile(store)}`);
+  if (folder === undefined) return provider.unopened ?? [];
+  return existsSync(folder) ? readdirSync(folder).flatMap((file) => channelOfFile(file) ?? []) : [];
 }

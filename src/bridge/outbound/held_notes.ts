@@ -18,15 +18,18 @@ const PAGE_BYTES = 256 * 1024;
 
 type HeldTopicNote = NoteOf<typeof HELD_TOPIC>;
 
+/** A note's name leaves out the rule, so that a held topic survives an edit of its rule. */
+export function heldPrefix(bridge: string, log: string): string {
+  return `held/${encodeURIComponent(bridge)}/${encodeURIComponent(log)}/`;
+}
+
 export class HeldNotes {
   readonly store: NoteStore<HeldTopicNote>;
   readonly #prefix: string;
 
   constructor(private readonly rule: OutboundRule, private readonly log: Readable) {
     this.store = new NoteStore(log.provider, HELD_TOPIC);
-    // The name leaves out the rule, so that a held topic survives an edit of its rule.
-    const names = [rule.deps.settings.name, log.channel.store.channel];
-    this.#prefix = `held/${names.map(encodeURIComponent).join("/")}/`;
+    this.#prefix = heldPrefix(rule.deps.settings.name, log.channel.store.channel);
   }
 
   nameOf(topic: string): string {

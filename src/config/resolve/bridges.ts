@@ -132,3 +132,8 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
 export function keptStore(bridge: string, filter: string): string {
   return `$bridge/${bridge}/${createHash("sha256").update(filter).digest("hex").slice(0, 12)}`;
 }
+
+/** Reverses `keptStore`. Returns undefined if the store is no bridge's buffer. */
+export function bridgeOfStore(store: string): string | undefined {
+  return /^\$bridge\/(.+)\/[0-9a-f]{12}$/.exec(store)?.[1];
+}

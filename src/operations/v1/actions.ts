@@ -218,6 +218,14 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       },
     },
     "delete-now": onOne("delayed deletion", ["subject"], (it) => broker.deletions.deleteNow(it)),
+    "drop-bridge": onOne("former bridge", ["bridge"], async (name) => {
+      const outcome = await deps.formerBridges?.drop(name);
+      if (outcome !== "configured") return outcome === "dropped";
+      throw new HttpError(
+        409,
+        "the bridge is configured; remove it from the file and reload first",
+      );
+    }),
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], async (id) => {
       const hadSession = await forgetSession(broker.sessions, id);

@@ -250,6 +250,11 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       figures: ["records"],
       order: ["channel", "provider"],
     }),
+    "overview/former-bridges": of(() => dashboard.deps.formerBridges?.rows() ?? [], {
+      texts: ["bridge", "provider"],
+      figures: ["messages"],
+      order: ["bridge"],
+    }),
     "overview/queues": of(() => channels(true), {
       texts: ["channel", "filter", "provider"],
       figures: [

@@ -2,6 +2,7 @@ import { readNamedFile } from "../../platform/files.ts";
 import type { BridgeService } from "../services/bridges.ts";
 import type { Prepare } from "./reload.ts";
 import type { BridgeCore } from "../../bridge/core.ts";
+import type { FormerBridges } from "../../bridge/former/former_bridges.ts";
 
 /**
  * This step must run after the step for channels. `service` returns undefined until a reload adds
@@ -11,6 +12,7 @@ export function reloadBridges(
   broker: () => BridgeCore,
   service: () => BridgeService | undefined,
   created: (service: BridgeService) => void,
+  former: () => FormerBridges,
 ): Prepare {
   return async (_now, next) => {
     let bridges = service();
@@ -36,7 +38,12 @@ export function reloadBridges(
         created(bridges);
         bridges.want(next.bridges);
       },
-      enforce: () => bridges?.update(),
+      enforce: () =>
+        former().configure(next.bridges, async () => {
+          const buffers = bridges?.buffers ?? [];
+          await bridges?.update();
+          return buffers;
+        }),
       report: () => {},
     };
   };

@@ -13,7 +13,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { BRIDGE_QUEUES } from "../../bridge/outbound/live_source.ts";
 import { Serial } from "../../platform/async/serial.ts";
-import { StorageFailure } from "../../storage/contract.ts";
+import { type AppendStore, StorageFailure } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { critical, type Doubt, type Problem } from "../../platform/problem.ts";
@@ -124,6 +124,10 @@ export class BridgeService {
       if (!this.#known.has(channel)) this.#addedAt.set(channel, channel.store.next());
     }
     this.#known = new Set(this.#broker.channels);
+  }
+
+  get buffers(): AppendStore[] {
+    return this.#bridges.flatMap(({ buffers }) => buffers);
   }
 
   runs(settings: BridgeConfiguration): boolean {

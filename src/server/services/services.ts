@@ -3,6 +3,7 @@
  * knows the order in which they start, reload and stop. It does not open storage or handle signals.
  */
 import type { Credentials } from "../../auth/credentials.ts";
+import { FormerBridges } from "../../bridge/former/former_bridges.ts";
 import type { Broker, StopStep } from "../../broker/broker.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration } from "../../config/configuration.ts";
@@ -23,7 +24,7 @@ import type { BridgeService } from "./bridges.ts";
 import { CertificateWatch } from "./certificates.ts";
 import type { ProcessContext } from "../context.ts";
 import { RetentionChanges } from "../deletions/retention_changes.ts";
-import { hasEarlierStore } from "../earlier_store.ts";
+import { earlierStores, hasEarlierStore } from "../earlier_store.ts";
 import type { HttpService } from "./http.ts";
 import { Identities } from "../identities.ts";
 import type { IngestService } from "./ingest.ts";
@@ -63,10 +64,11 @@ export class Services {
   readonly #presence: PresenceSwitch;
   readonly #alerts: AlertsSwitch;
   readonly #sparkplug: SparkplugSwitch;
-  /** `join` sets these three. A reload runs only after the broker is open. */
+  /** `join` sets these. A reload runs only after the broker is open. */
   #broker!: Broker;
   #problems!: ProblemList;
   #retention!: RetentionChanges;
+  #formerBridges!: FormerBridges;
   #reloads: Reloads | undefined;
   #warnings: readonly SettingWarning[] = [];
 
@@ -118,7 +120,12 @@ export class Services {
       ...operations === undefined ? [] : [() => operations.reread()],
       // The channels are applied before the permissions, which may name them.
       reloadWithLimits(retention, reloadChannels(broker), tables),
-      reloadBridges(broker, () => features.bridges, (service) => features.bridges = service),
+      reloadBridges(
+        broker,
+        () => features.bridges,
+        (service) => features.bridges = service,
+        () => this.#formerBridges,
+      ),
       (_now, next) => this.identities.reread(next),
       ...amqp === undefined ? [] : [() => amqp.reread()],
       this.#presence.reload,
@@ -171,6 +178,7 @@ export class Services {
     yield* this.#broker?.peers.gateways.problems() ?? [];
     yield* this.#broker?.former.problems() ?? [];
     yield* this.#broker?.deletions.problems() ?? [];
+    yield* this.#formerBridges?.problems() ?? [];
     yield* this.features.ingest?.opened?.problems() ?? [];
   }
 
@@ -191,12 +199,15 @@ export class Services {
     }));
     broker.peers.examine = () => findings.examine();
     const { session, storage } = this.configuration;
-    if (hasEarlierStore(providers.get(session.storage)!, storage, KNOWN_GATEWAY.store)) {
+    const home = providers.get(session.storage)!;
+    if (hasEarlierStore(home, storage, KNOWN_GATEWAY.store)) {
       await broker.peers.gateways.load();
     }
     await this.identities.join(broker);
     await operations?.join();
     await bridges?.join(broker);
+    this.#formerBridges = new FormerBridges(home, earlierStores(home, storage), this.context.log);
+    await this.#formerBridges.configure(this.configuration.bridges);
     await ingest?.join(broker, providers);
     await this.#alerts.join();
     await this.#sparkplug.join(this.configuration);
@@ -261,6 +272,7 @@ export class Services {
       },
       problems: this.#problems,
       lastBackup: (name: string) => backups?.lastOf(name),
+      formerBridges: this.#formerBridges,
       parked: (name: string) => features.bridges?.parked(name),
       outbound: () => features.bridges?.outbound() ?? [],
       seekable: (name: string) => features.bridges?.seekable(name),
