@@ -53,7 +53,8 @@ const GONE_AFTER_MS = 8_000;
 
 function tab(name: string, current: string, problems: readonly Problem[] = []): Content {
   const worst = problems.find((problem) => remedyOf(problem)[0] === name);
-  return (name !== "bridges" || state.me?.bridges) && (name !== "exchanges" || state.me?.amqp) &&
+  return (name !== "bridges" || state.me?.bridges || worst !== undefined) &&
+    (name !== "exchanges" || state.me?.amqp) &&
     (name !== "users" || state.me?.users) && (name !== "gateways" || state.me?.gateways) &&
     (name !== "saved" || state.me?.edits_file || state.me?.alert_rules) &&
     h(

@@ -15,6 +15,7 @@ import {
   plainTable,
   words,
 } from "../table.ts";
+import { formerBridgesSection } from "./former_bridges.ts";
 
 interface ParkedTopic {
   readonly topic: string;
@@ -226,6 +227,7 @@ export function bridgesView(): Content {
   const { body } = feed<ListPage<BridgeRow>>("parked", "overview/bridges?page_size=500");
   return [
     list,
+    formerBridgesSection(),
     body?.rows.map(suspectSection),
     body?.rows.filter((row) => row.parked_topics > 0).map(parkedSection),
     plotSection(["bridge_lag", "bridge_up"]),
