@@ -95,7 +95,7 @@ export class Broker {
 
   private constructor(
     readonly context: Context,
-    private configuration: Configuration,
+    public configuration: Configuration,
     providers: ReadonlyMap<string, Provider>,
     readonly access: AccessControl,
   ) {

@@ -12,6 +12,7 @@ import { lacksDatabase } from "../storage/damage/files/log_file.ts";
 import { SALVAGING } from "../storage/opening/unfinished.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { retainedWarnings } from "./retained_warnings.ts";
+import { retentionWarnings } from "./retention_warnings.ts";
 
 export interface StartDryRun {
   readonly refusals: readonly Error[];
@@ -38,6 +39,11 @@ export async function dryRunStart(
     salvaged.map((name) => `provider ${name} is damaged, and a start will try to salvage it`),
   );
   for (const provider of passed) {
+    try {
+      warnings.push(...await retentionWarnings(provider, configuration));
+    } catch (error) {
+      unread.push(`provider ${provider.name}: the messages of its channels: ${errorText(error)}`);
+    }
     try {
       warnings.push(...(await lossesIn(provider, configuration)).map(({ says }) => says));
     } catch (error) {

@@ -76,6 +76,9 @@ export function readBytes(kind: KindOf<"size">, { text }: Written, { why }: Key)
   );
 }
 
+const MONTHS = /^([1-9]\d*) ?(M|[Mm][Oo](s|n|nths?)?)$/;
+const MONTH_MS = 30 * 86_400_000;
+
 export function readMs(kind: KindOf<"duration">, { text }: Written, { why }: Key): ParsedValue {
   if (text === NONE) return orNone(kind.none, kind, why);
   const reading = readDuration(text);
@@ -89,6 +92,11 @@ export function readMs(kind: KindOf<"duration">, { text }: Written, { why }: Key
   }
   if (reading.fault === "range") return within(Infinity, kind, why);
   const says = reading.fault === "unit" ? "has no unit" : "is not a duration";
+  const months = Number(MONTHS.exec(text)?.[1]);
+  if (months * MONTH_MS <= kind.max) {
+    const days = writeDuration(months * MONTH_MS);
+    return fault(says, undefined, `m means minutes, so write months as days, such as ${days}`);
+  }
   const example = writeDuration(Math.min(Math.max(kind.min, EXAMPLE_MS), kind.max));
   const remedy = `write one whole number and one unit of ${units}, such as ${example}`;
   return fault(says, undefined, remedy);

@@ -21,7 +21,7 @@ const SAMPLED = 200;
 const LONGEST_SAMPLED = 32 * 1024;
 
 /** Retention may be this late, apart from the pause between its turns. */
-const SLACK_MS = 10_000;
+export const SLACK_MS = 10_000;
 
 export interface Loss {
   readonly table: string;

@@ -8,12 +8,23 @@ import type { RetentionChanges } from "../deletions/retention_changes.ts";
 import type { IngestService } from "../services/ingest.ts";
 import { leavingChannels, logFormerChannels } from "../warnings/former_channels.ts";
 import type { Prepare } from "./reload.ts";
+import { warnOfRetention } from "./retention_warnings.ts";
 
 export function reloadChannels(broker: () => Broker): Prepare {
   return (now, next) => {
     let added: AddedChannels | undefined;
     return {
-      open: async () => void (added = await broker().openChannels(next)),
+      open: async () => {
+        added = await broker().openChannels(next);
+        const { channels, retained, configuration, context } = broker();
+        const all = channels.concat(added?.placements.map(({ channel }) => channel) ?? []);
+        await warnOfRetention(
+          [retained, ...all.map(({ store }) => store)],
+          configuration,
+          now,
+          context,
+        );
+      },
       apply: () => broker().reconfigure(next, added),
       enforce: () => added?.settle(),
       report: (log) => {

@@ -7,7 +7,7 @@ import { otherKind, SnapshotLoader } from "./files/load.ts";
 
 const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {}, enabled: () => false };
 
-class UntouchedDirectory extends FileDirectory {
+export class UntouchedDirectory extends FileDirectory {
   /** A start creates a missing folder. */
   override list(): Promise<readonly string[]> {
     return super.list().catch((error) =>
