@@ -460,6 +460,7 @@ export class Broker {
   /** Call it after the listeners have stopped accepting connections. */
   async stopSessions(step = PATIENTLY): Promise<void> {
     this.#isSweeping = false;
+    this.context.bursts.stopping = true;
     this.#sweeps.stop();
     for (const each of this.waiting.values()) each.stop();
     await step("broadcasts", () => this.publisher.direct.stop());

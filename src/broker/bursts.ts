@@ -27,6 +27,12 @@ export function readingMs(bytes: number, slowestReader: number | undefined): num
 const CHECK_MS = 5_000;
 
 /**
+ * How long a restored queue may grow while its client is away. Clients back off while the broker is
+ * down, some for ten minutes.
+ */
+const RETURN_MS = { least: 30_000, most: 900_000 };
+
+/**
  * The estimated memory overhead of a queued message, in bytes. It is counted once, however many
  * delivery queues contain the message.
  */
@@ -82,6 +88,8 @@ export class Bursts {
   readonly loans = new Set<Loan>();
   readonly #waiters = new Map<BurstKey, number>();
   #bytes = 0;
+  /** A stop closes the connections itself, so it must not take their silence for a stall. */
+  stopping = false;
 
   constructor(readonly limits: Limits, readonly timers: Timers) {}
 
@@ -128,6 +136,11 @@ export class Loan {
   /** The value of `reader.progress` when the queue last grew beyond its size limit. */
   #seenAt = -1;
   #onTrust = 0;
+  /**
+   * The bytes by which the queue exceeded its limit at the broker's start. It is undefined once the
+   * queue is back within the limit.
+   */
+  #restored: number | undefined;
 
   /** `overhead` is the extra bytes that each delivery counts towards the size limit. */
   constructor(
@@ -142,9 +155,9 @@ export class Loan {
   }
 
   /**
-   * A queue may start to use the pool only while its client is connected. If the client then
-   * disconnects, the queue may go on using the pool until the next periodic check finds no
-   * progress.
+   * A queue may start to use the pool only while its client is connected, or if it was restored. If
+   * the client then disconnects, the queue may go on using the pool until the next periodic check
+   * finds no progress.
    */
   get granted(): boolean {
     const { reader, bursts: { limits } } = this;
@@ -152,8 +165,18 @@ export class Loan {
       return reader.progress !== this.#seenAt ||
         this.#onTrust < trustedBytes(limits);
     }
-    return limits.burstBytes > 0 && reader.connected &&
+    return limits.burstBytes > 0 && (reader.connected || this.#restored !== undefined) &&
       reader.progress !== this.#stoppedAt;
+  }
+
+  /**
+   * Called at the broker's start for a queue that may have used the pool before. It keeps all its
+   * messages, and may grow until its client returns. A queue that is larger than the pool may not,
+   * or repeated restarts would let it grow without end.
+   */
+  restored(): void {
+    const { excess } = this.list;
+    if (excess <= this.bursts.limits.burstBytes) this.#restored = Math.max(0, excess);
   }
 
   /** Called when a delivery of `bytes` was added to a queue that is above its size limit. */
@@ -172,13 +195,14 @@ export class Loan {
       bursts.loans.add(this);
       this.#watch(0);
     }
-    if (!granted) this.shrink(Math.max(lent, trustedBytes(bursts.limits)));
+    if (!granted) this.shrink(Math.max(lent, trustedBytes(bursts.limits) + (this.#restored ?? 0)));
     bursts.makeRoom();
   }
 
   /** Called when the delivery queue has become shorter. */
   taken(): void {
     const { list } = this;
+    if (this.#restored !== undefined && list.excess <= 0) this.#restored = undefined;
     while (this.#lent > 0) {
       const rest = this.#lent - this.#sizes.peek()! - this.overhead;
       if (rest < list.excess && this.#keys.length <= list.length) return;
@@ -221,13 +245,26 @@ export class Loan {
     const checkMs = Math.min(CHECK_MS, limits.writeTimeoutMs ?? CHECK_MS);
     const { progress } = reader;
     this.#checkTimer = timers.after(checkMs, () => {
+      if (this.bursts.stopping) return;
       if (reader.progress !== progress) return this.#watch(0);
-      const unseen = reader.mayBeReading ? UNSEEN_BYTES : this.#largest;
-      if (reader.connected && stalledMs < readingMs(unseen, limits.slowestReader)) {
-        return this.#watch(stalledMs + checkMs);
-      }
+      if (stalledMs < this.#patienceMs()) return this.#watch(stalledMs + checkMs);
       this.#stoppedAt = progress;
       this.shrink(0);
     });
+  }
+
+  /** Returns how long the client may make no progress. */
+  #patienceMs(): number {
+    const { reader } = this;
+    const restored = this.#restored;
+    if (reader.connected) {
+      // The broker does not store whether a client has acknowledged anything.
+      const unseen = reader.mayBeReading || restored !== undefined ? UNSEEN_BYTES : this.#largest;
+      return readingMs(unseen, this.bursts.limits.slowestReader);
+    }
+    if (restored === undefined) return 0;
+    // After a kill, an abandoned queue is a little above its limit too, since its last drops were
+    // not stored. It must not fill the storage, so the long wait ends when the excess has doubled.
+    return this.#lent > restored ? RETURN_MS.least : RETURN_MS.most;
   }
 }

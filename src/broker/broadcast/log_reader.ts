@@ -120,11 +120,12 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
       (this.#atOnce ??= new Set()).add(owed.offset);
     }
     this.restore(owed);
-    if (this.excess > 0) {
-      this.#loan ??= new Loan(this.context.bursts, this, session.outbox, OWED_BYTES);
-      this.#loan.added(owed.offset, owed.bytes);
-    }
+    if (this.excess > 0) this.#useLoan().added(owed.offset, owed.bytes);
     if (session.link !== undefined) session.outbox.wait(this);
+  }
+
+  #useLoan(): Loan {
+    return this.#loan ??= new Loan(this.context.bursts, this, this.session.outbox, OWED_BYTES);
   }
 
   /**
@@ -280,6 +281,13 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     if (owed.offset >= this.#end) this.#end = owed.offset + 1;
     this.#owed.push(owed);
     this.session.outbox.charge(charged(owed));
+  }
+
+  /** Called at startup, when the session's queue and its in-flight messages are complete. */
+  restored(): void {
+    // A kill can turn in-flight messages into queued ones, which count less towards the limit.
+    const unrecorded = this.maybeSentBelow > 0 ? this.session.outbox.queueBytes / 2 : 0;
+    if (this.excess + unrecorded > 0) this.#useLoan().restored();
   }
 
   close(): void {

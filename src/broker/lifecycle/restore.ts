@@ -96,6 +96,8 @@ export class Restoration {
       this.deps.routes,
       this.context,
     );
+    for (const session of this.#sessions.keys()) logReaders.of(session)!.restored();
+    for (const { name } of groups) this.deps.shares.get(name)?.backlog.restored();
   }
 
   /**
@@ -249,12 +251,12 @@ export class Restoration {
     if (this.#groups.isEmpty) return 0;
     const since = this.context.clock.monotonic() - this.#ageMs(message.timestamp);
     const returned = new Set(this.#returned.get(offset)?.filter(({ name }) => !sent.has(name)));
-    for (const group of returned) group.backlog.giveBack(offset, bytes, since);
+    for (const group of returned) group.backlog.restore({ offset, bytes }, since, true);
     let queued = returned.size;
     if (message.qos === 0 || message.onlyFor !== "") return queued;
     this.#groups.match(message.topic, ({ group, image }) => {
       if (offset < image.cursor || sent.has(group.name) || returned.has(group)) return;
-      group.backlog.owe({ offset, bytes }, since);
+      group.backlog.restore({ offset, bytes }, since, false);
       queued++;
     });
     return queued;

@@ -104,18 +104,33 @@ export class Backlog implements Flushable, Borrower {
     return [...this.#rows];
   }
 
-  owe(owed: Owed, since = this.context.clock.monotonic()): void {
+  owe(owed: Owed): void {
     this.#owed.push(owed);
-    this.#note(owed, since);
+    this.#added(owed);
+  }
+
+  /**
+   * Queues a message at startup, without checking the size limit.
+   * @param returned whether storage lists the message as requeued
+   */
+  restore(owed: Owed, since: number, returned: boolean): void {
+    (returned ? this.#returned : this.#owed).push(owed);
+    if (returned) this.#rows.add(owed.offset);
+    this.#note(owed.offset, since);
+  }
+
+  /** Called at startup, when the queue is complete. */
+  restored(): void {
+    if (this.excess > 0) this.#loan.restored();
   }
 
   /** The requeue must already be recorded in storage. */
-  giveBack(offset: Offset, bytes: number, since = this.context.clock.monotonic()): void {
+  giveBack(offset: Offset, bytes: number): void {
     // The assignment will never be stored, so it no longer holds back the cursor.
     if (this.#assigned.delete(offset)) this.#touch();
     this.#returned.insert({ offset, bytes });
     this.#rows.add(offset);
-    this.#note({ offset, bytes }, since);
+    this.#added({ offset, bytes });
   }
 
   /**
@@ -127,12 +142,16 @@ export class Backlog implements Flushable, Borrower {
     this.#touch();
   }
 
-  #note({ offset, bytes }: Owed, since: number): void {
+  #note(offset: Offset, since: number): void {
     this.context.counters.sharesHeld++;
     if (this.expiresAfterMs !== undefined) {
       this.#since.set(offset, since);
       this.#armExpiry();
     }
+  }
+
+  #added({ offset, bytes }: Owed): void {
+    this.#note(offset, this.context.clock.monotonic());
     if (this.excess > 0) this.#loan.added(offset, bytes);
   }
 
@@ -277,7 +296,7 @@ export class Backlog implements Flushable, Borrower {
     if (owed === undefined) return;
     this.#lent.delete(offset);
     this.#returned.insert(owed);
-    this.#note(owed, this.context.clock.monotonic());
+    this.#added(owed);
     this.#touch();
   }
 
