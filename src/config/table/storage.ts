@@ -76,8 +76,9 @@ export const STORAGE_KEYS = [
     kind: flag,
     default: "false",
     default2027: "true",
-    doc: "Whether the data that a changed configuration would delete is kept for a day of " +
-      "running, so that you can take a mistake back.",
+    doc: "Whether the data that a changed configuration would delete is " +
+      "[kept for a day of running](reloading.md#deletions-wait-for-a-day), " +
+      "so that you can take a mistake back.",
   },
   {
     path: "broker.storage.providers",
