@@ -55,7 +55,8 @@ export async function needsAttention(
     ))
     .sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
-    if (same.length <= MOST_OF_A_KIND + 1) return same;
+    // No other list has the delayed deletions, and a mistake could hide among the intended ones.
+    if (same.length <= MOST_OF_A_KIND + 1 || same[0].kind === "delayed_deletion") return same;
     const text = `… and ${some(same.length - MOST_OF_A_KIND, "other")} like these`;
     return [...same.slice(0, MOST_OF_A_KIND), { ...same[0], subject: "", text }];
   });
