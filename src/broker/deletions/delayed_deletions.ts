@@ -8,7 +8,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { type ProblemWarning, warning } from "../../platform/problem.ts";
 import { counted } from "../../platform/text/counted.ts";
 import { RunningCountdown } from "../../platform/time/running_time.ts";
-import type { Provider } from "../../storage/contract.ts";
+import { type Provider, StorageClosed } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import { type BoundedRoom, RoomWatch } from "./room_watch.ts";
 
@@ -169,6 +169,7 @@ export class DelayedDeletions {
 
   /** Logs a failed read or write of a wait. */
   failed({ name }: Provider, error: unknown): void {
+    if (error instanceof StorageClosed) return;
     this.context.log.warn("cannot read or store which deletions wait", {
       provider: name,
       error: errorText(error),

@@ -16,6 +16,7 @@ import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../plat
 import { type LatestStore, type Provider, RETAINED } from "../../storage/contract.ts";
 import type { IngestScan } from "../../storage/contract/ingest.ts";
 import { diedAt } from "../../storage/jobs/death_time.ts";
+import { CERTIFICATES } from "../../topics/filter.ts";
 
 /** The last time whose nanoseconds fit the integers of a database. */
 const END_OF_TIME = 9e12;
@@ -121,8 +122,10 @@ export async function newestValue(store: LatestStore, to = END_OF_TIME, ofDeleti
   if (store.size() === 0 || to <= 0) return 0;
   const before = fromMilliseconds(to);
   let newest = 0;
-  await store.trim(ofDeletions ? 0n : before, ofDeletions ? before : 0n, (_offset, timestamp) => {
-    newest = Math.max(newest, toMilliseconds(adjustForClockStep(timestamp)));
+  await store.trim(ofDeletions ? 0n : before, ofDeletions ? before : 0n, (_offset, at, topic) => {
+    // Sparkplug certificates outlive retention.
+    if (topic.startsWith(CERTIFICATES)) return true;
+    newest = Math.max(newest, toMilliseconds(adjustForClockStep(at)));
     return true;
   });
   return newest;

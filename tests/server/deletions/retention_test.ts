@@ -150,3 +150,16 @@ Deno.test("garbled limits delete nothing, and a salvage that loses them raises n
   assert.deepEqual(site.waiting, []);
   await site.comesToHold([]);
 });
+
+Deno.test("an old Sparkplug certificate is no sign of a shorter retention", async () => {
+  await using site = new RetentionSite({
+    defaults: undefined,
+    mqtt: "sparkplug: {certificates: true}",
+  });
+  await site.start();
+  await site.publish(["spBv1.0/g/NBIRTH/n", new Uint8Array([0x18, 0])]);
+  await until("the certificate", () => site.broker.retained.size() > 0);
+  await site.run(40 * DAY);
+  await site.restartWith({ defaults: 2027 });
+  assert.deepEqual(site.waiting, []);
+});
