@@ -191,8 +191,9 @@ test-executable: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
 # `compat` with that executable, without the tests that today's files still contain.
+CHANGED := --changed --quick
 compat-executable:
-	@$(MAKE) --no-print-directory compat ARGS=--changed $(IF_BUILT)
+	@$(MAKE) --no-print-directory compat ARGS='$(CHANGED)' $(IF_BUILT)
 
 # Cuts the power under an ext4 image, which takes root and loop devices. These tests run only in a
 # campaign, so this is the shortest one, with a fixed seed.

@@ -93,8 +93,8 @@ tagged-release: release-check
 
 # What CI leaves out, except for most of the older releases' tests. `test-stand-in` has `release-files`.
 test-release:
-	@$(MAKE) --no-print-directory ci \
-	  STAGES='small-debian power-cuts built-and-benches test-stand-in'
+	@$(MAKE) --no-print-directory ci CHANGED=--changed \
+	  STAGES='small-debian power-cuts built-and-benches compat-executable test-stand-in'
 
 # Each part mostly uses one core, so the parts run side by side.
 built-and-benches:

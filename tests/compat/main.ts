@@ -3,9 +3,10 @@
  * executable, which SAGUIN_BIN names. With arguments, it runs the files of any release whose
  * `COMMIT/tests/PATH` contains one of them, so `tests/` runs all.
  *
- *     deno run --allow-all tests/compat/main.ts [--changed | --distinct] [--list] [TEXT]...
+ *     deno run --allow-all tests/compat/main.ts [--changed [--quick] | --distinct] [--list] [TEXT]...
  *
  * `--changed` leaves out the tests that today's files still contain, for a CI that has just run those.
+ * `--quick` also leaves out the unchanged files of tests/interop/, which would only run older examples.
  * `--distinct` leaves out those that a later release repeats. `--list` names the files and runs none.
  */
 import { resolve } from "node:path";
@@ -21,7 +22,7 @@ const TEST = ["test", "--allow-all", "--cached-only", "--no-check"];
 
 const FLAG = { type: "boolean" } as const;
 const { values: options, positionals: texts } = parseArgs({
-  options: { changed: FLAG, distinct: FLAG, list: FLAG },
+  options: { changed: FLAG, quick: FLAG, distinct: FLAG, list: FLAG },
   allowPositionals: true,
 });
 if (options.changed && options.distinct) throw new Error("give either --changed or --distinct");

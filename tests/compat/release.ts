@@ -111,6 +111,11 @@ export function testPaths({ commit, notBlackBox }: Release): string[] {
   );
 }
 
+export function isUnchanged(folder: string, path: string): boolean {
+  return existsSync(ROOT + path) &&
+    Deno.readTextFileSync(ROOT + path) === Deno.readTextFileSync(`${folder}/${path}`);
+}
+
 /** Returns the indexes of the statements of a released test file that today's no longer contains. */
 export function changedSince(
   { commit, exceptions }: Release,

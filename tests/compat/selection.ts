@@ -2,7 +2,14 @@
 import { fileURLToPath } from "node:url";
 import { keepBlackBoxTests } from "./black_box.ts";
 import { forBuildKind } from "./compiled_kind.ts";
-import { changedSince, hasHistory, type Release, testPaths, unpack } from "./release.ts";
+import {
+  changedSince,
+  hasHistory,
+  isUnchanged,
+  type Release,
+  testPaths,
+  unpack,
+} from "./release.ts";
 import { RELEASE_0AE012C6 } from "./release_0ae012c6.ts";
 import { RELEASE_169433F4 } from "./release_169433f4.ts";
 import { RELEASE_1C7A1F63 } from "./release_1c7a1f63.ts";
@@ -46,7 +53,7 @@ function unpacked(listed: Release): Unpacked {
  */
 export function select(
   releases: readonly Release[],
-  options: { changed?: boolean; distinct?: boolean },
+  options: { changed?: boolean; quick?: boolean; distinct?: boolean },
 ): Unpacked[] {
   const all = releases.map(unpacked);
   const tests = options.distinct
@@ -59,10 +66,14 @@ export function select(
   return all.map(({ release, folder, paths }, i) => {
     const wanted = (path: string) =>
       options.changed ? changedSince(release, folder, path) : distinct[i]?.get(path);
+    const isLeftToNight = (path: string) =>
+      options.quick && path.startsWith("tests/interop/") && isUnchanged(folder, path);
     return {
       release,
       folder,
-      paths: paths.filter((path) => keepBlackBoxTests(`${folder}/${path}`, wanted(path))),
+      paths: paths.filter((path) =>
+        !isLeftToNight(path) && keepBlackBoxTests(`${folder}/${path}`, wanted(path))
+      ),
     };
   });
 }
