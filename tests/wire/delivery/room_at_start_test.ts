@@ -1,6 +1,9 @@
 /** A queue with `max_bytes` starts while expired jobs still take half of its room. */
 import assert from "node:assert/strict";
 import { QueueLeases } from "../../../src/storage/jobs/leases.ts";
+import { confirmSelect, publish } from "../../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../../amqp/support/client.ts";
+import { freePort } from "../../support/ports.ts";
 import { HOUR, InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -92,4 +95,41 @@ Deno.test("a memory provider frees the whole queue before the first client", asy
   await restartFull(server, disk.promise);
   assert.equal(server.broker.routes.channel("jobs").moves.expired, 600);
   await server.publish(...Array(12).fill(["jobs/new", LARGE]));
+});
+
+Deno.test("jobs from AMQP and HTTP wait for that room too", async () => {
+  const [amqpPort, httpPort] = [freePort(), freePort()];
+  const at = (port: number) => `{listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
+  const broker = `amqp: ${at(amqpPort)}\nhttp: ${at(httpPort)}`;
+  await using server = await InProcessServer.start({
+    channels,
+    broker,
+    limits: "max_message_size: 200KiB",
+  });
+  const disk = Promise.withResolvers();
+  using _ = { [Symbol.dispose]: disk.resolve };
+  await restartFull(server, disk.promise);
+  using producer = await AmqpClient.connected(amqpPort);
+  await producer.call(confirmSelect(1), "select-ok");
+  await producer.call(publish(1, "amq.topic", "jobs.new", LARGE.repeat(5)), "ack");
+  const provider = server.broker.providers.get("store");
+  const submit = provider.submit.bind(provider);
+  let jobs = 0;
+  provider.submit = (entry) => {
+    if (entry.rows.some(({ kind }) => kind === "enqueue")) jobs++;
+    submit(entry);
+  };
+  await producer.send(publish(1, "amq.topic", "jobs.new", LARGE.repeat(3)));
+  const answer = fetch(`http://127.0.0.1:${httpPort}/api/v5/publish`, {
+    method: "POST",
+    body: JSON.stringify({ topic: "jobs/new", qos: 1, payload: LARGE.repeat(3) }),
+  });
+  await until("both jobs", () => jobs === 2);
+  await server.publish(["log/a", "1"]);
+  const stored = () => server.sql("SELECT 1 FROM queue_items WHERE topic <> 'jobs/old'").length;
+  assert.equal(stored(), 1);
+  disk.resolve();
+  await producer.expect("ack");
+  assert.equal((await answer).status, 200, await (await answer).text());
+  assert.equal(stored(), 3);
 });
