@@ -13,7 +13,6 @@ import {
 } from "../storage/contract.ts";
 import { matches } from "../topics/filter.ts";
 import { Broadcast } from "./broadcast/broadcast.ts";
-import { settleClaims } from "./publishing/retained_moves.ts";
 import { AppendChannel } from "./channels/append/channel.ts";
 import { FormerChannels } from "./channels/former/former_channels.ts";
 import { LatestChannel } from "./channels/latest/channel.ts";
@@ -22,6 +21,7 @@ import { AddedChannels } from "./lifecycle/added_channels.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
 import { AppliedLimits } from "./deletions/applied_limits.ts";
+import { ClaimedRetained } from "./deletions/claimed_retained.ts";
 import { DelayedDeletions } from "./deletions/delayed_deletions.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
@@ -91,6 +91,7 @@ export class Broker {
   readonly channelSettings = new Map<string, ChannelConfiguration>();
   readonly former: FormerChannels;
   readonly deletions: DelayedDeletions;
+  readonly claimed: ClaimedRetained;
   readonly limits = new AppliedLimits();
 
   private constructor(
@@ -159,6 +160,8 @@ export class Broker {
       roomIn,
     );
     this.publisher = this.peers.publisher;
+    this.claimed = new ClaimedRetained(context, this.routes, retainedProvider, this.deletions);
+    this.publisher.claimed = this.claimed;
     this.publisher.direct.configure(configuration.session.storeAfterMs);
     this.optionalSpace = roomIn(this.#sessionProvider);
     this.budgets = new PublishBudgets(context.clock, context.timers);
@@ -183,6 +186,7 @@ export class Broker {
     const system = this.system = new SystemTopics(context, sysIntervalMs, broadcast, counted);
     const joins = new Joins(context, this.routes, broadcast, shares, {
       store: retained,
+      hides: (topic) => this.claimed.hides(topic),
       order: broadcast.order,
       broadcastLog: this.#broadcastLog,
       logProvider: this.#sessionProvider,
@@ -289,7 +293,7 @@ export class Broker {
   }
 
   async #restore(willGraceMs: number | undefined): Promise<void> {
-    await settleClaims(this.context, this.routes, this.#retained);
+    await this.claimed.settle();
     const restoration = new Restoration(
       this.context,
       this.#sessionProvider.sessions(),
@@ -353,10 +357,10 @@ export class Broker {
         channels.map(({ name, type }) => ({ channel: name, kind: type })),
       );
     }
-    const { context, routes, shares, sessions, groups, publisher, retained } = this;
+    const { context, routes, shares, sessions, groups, publisher, retained, claimed } = this;
     const retainedProvider = provider(next.retained.storage);
     const addition = new AddedChannels(
-      { context, routes, shares, sessions, groups, publisher, retained, retainedProvider },
+      { context, routes, shares, sessions, groups, publisher, retained, claimed, retainedProvider },
       placeChannels(added, provider, context, this.#broadcast),
     );
     for (const { channel } of next.operations === undefined ? [] : addition.placements) {
@@ -397,7 +401,10 @@ export class Broker {
     for (const settings of changed) {
       const channel = this.routes.channel(settings.name);
       if (channel?.kind === "append" && settings.type === "append") channel.setPolicy(settings);
-      if (channel?.kind === "latest" && settings.type === "latest") channel.policy = settings;
+      if (channel?.kind === "latest" && settings.type === "latest") {
+        channel.policy = settings;
+        this.claimed.retentionChanged(channel);
+      }
     }
     this.#sweeps.stop();
     this.#sweeps = this.#newSweeps();
@@ -484,6 +491,7 @@ export class Broker {
   async close(step = PATIENTLY, lastWrites?: () => unknown): Promise<boolean> {
     let whole = true;
     await step("delayed deletions", () => this.deletions.stop());
+    this.claimed.close();
     this.#broadcastLog.evictions.report();
     await step("groups", () => this.groups.stop());
     await step("acknowledgements", () => this.context.drain.flush("departed"));

@@ -31,6 +31,8 @@ const COPIED_SHARE = 1 / 4;
 
 export interface RetainedDependencies {
   readonly store: LatestStore;
+  /** Returns true for a topic whose message only waits for its deletion. */
+  readonly hides: (topic: string) => boolean;
   readonly order: PublishOrder;
   readonly broadcastLog: BroadcastLog;
   readonly logProvider: Provider;
@@ -312,7 +314,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     const { message } = record;
     const { session } = this;
     const grant = session.grant(message);
-    if (grant === undefined) return true;
+    if (grant === undefined || this.deps.hides(message.topic)) return true;
     const outgoing = new Outgoing(message);
     outgoing.asState = true;
     const verdict = admit(this, session, outgoing, grant);

@@ -12,7 +12,7 @@ import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
 import type { LatestChannel } from "../channels/latest/channel.ts";
 import type { Context } from "../context.ts";
-import { settleClaims } from "../publishing/retained_moves.ts";
+import type { ClaimedRetained } from "../deletions/claimed_retained.ts";
 import type { Copying } from "../publishing/copies.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { type Placement, Routes } from "../routes.ts";
@@ -28,6 +28,7 @@ interface AdditionDependencies extends Pick<LifecycleDependencies, "routes" | "s
   readonly groups: ConsumerGroups;
   readonly publisher: Publisher;
   readonly retained: LatestStore;
+  readonly claimed: ClaimedRetained;
   readonly retainedProvider: Provider;
 }
 
@@ -109,6 +110,7 @@ export class AddedChannels {
     });
     routes.add(this.placements);
     publisher.copying.push(this.#watcher);
+    this.deps.claimed.watch(this.#published);
     const positions = new Map(this.#appends.map((each) => [each, new Map(each.store.readers())]));
     for (const { session, filters, before } of concerned) {
       for (const filter of filters) {
@@ -145,7 +147,7 @@ export class AddedChannels {
 
   /** A failure is logged instead of thrown, because the channels are already in use. */
   async settle(): Promise<void> {
-    const { context, routes, retained, groups, publisher } = this.deps;
+    const { context, claimed, groups, publisher } = this.deps;
     const attempt = (work: Promise<void>) =>
       work.catch((error) =>
         context.log.error("a channel was added, and its stored state is incomplete", {
@@ -156,7 +158,7 @@ export class AddedChannels {
     await attempt(this.savePositions());
     await attempt(groups.restore(this.#appends, []));
     await this.#earlierPublishes();
-    await attempt(settleClaims(context, routes, retained, this.#published));
+    await attempt(claimed.settle(this.#published));
     publisher.copying.splice(publisher.copying.indexOf(this.#watcher), 1);
     this.#joinLatest();
   }

@@ -10,6 +10,7 @@ import {
   PROPERTY_REFUSAL,
   TOPIC_REFUSAL,
 } from "../control_characters.ts";
+import type { ClaimedRetained } from "../deletions/claimed_retained.ts";
 import { type Destination, setsValue } from "../destination.ts";
 import { headersRefusal } from "../header_limits.ts";
 import { admitsPublish, OUT_OF_MEMORY } from "../memory_use.ts";
@@ -94,6 +95,7 @@ export class Publisher implements Pipeline {
   /** Is told of each new retained message or `latest` value, except that of a retried Will. */
   valueStored: ((topic: string) => void) | undefined;
   certificates: CertificateKeeper | undefined;
+  claimed: Pick<ClaimedRetained, "published"> | undefined;
   readonly direct: DirectWay;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
@@ -239,6 +241,9 @@ export class Publisher implements Pipeline {
   ): void {
     const { context } = this;
     const { properties } = request;
+    if (route.kind === "channel") {
+      this.claimed?.published(route.channel, request.topic, request.retain);
+    }
     if (deletes(request, route)) context.counters.controlCharacters.delete(request.topic);
     else if (context.refusesControlCharacters) return;
     else if ("hasControlCharacter" in route || properties !== NO_PROPERTIES) {

@@ -1,7 +1,7 @@
 /**
  * Checks at startup, and after a reload has added channels, that stored messages still fit the topic filters of the configured channels.
  * - A retained message whose topic now belongs to a channel is moved into that channel if its type
- *   is `latest`. For other types, the message is deleted.
+ *   is `latest`. For other types, the message is deleted. `ClaimedRetained` delays both removals.
  * - If a `latest` channel stores topics that its filter no longer matches, a warning is logged.
  */
 import {
@@ -10,7 +10,8 @@ import {
   type PublishRow,
   StorageFailure,
 } from "../../storage/contract.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import { type Message, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import { isExpired, publishedHeaders } from "../session/delivery.ts";
 import type { Routes } from "../routes.ts";
@@ -19,6 +20,9 @@ import type { Destination, LatestDestination } from "../destination.ts";
 const PAGE = 4_096;
 
 const MOVED_AT_ONCE = 256;
+
+/** Returns true if a claimed message stays in the retained store for now. */
+type KeepsClaimed = (channel: Destination, found: StoredRecord, isCopied: boolean) => boolean;
 
 interface ClaimCounts {
   moved: number;
@@ -40,23 +44,17 @@ export async function settleClaims(
   context: Context,
   routes: Routes,
   retained: LatestStore,
-  published: ReadonlySet<string> = new Set(),
+  published: ReadonlySet<string>,
+  keeps?: KeepsClaimed,
 ): Promise<void> {
   const taken = new Map<Destination, ClaimCounts>();
-  if (retained.size() > 0) await takeOver(context, routes, retained, published, taken);
+  if (retained.size() > 0) await takeOver(context, routes, retained, published, taken, keeps);
   for (const [channel, { moved, dropped, past }] of taken) {
-    const fields = { channel: channel.name, moved, dropped };
-    if (channel.kind === "latest") {
+    if (channel.kind === "latest" && moved + dropped > 0) {
+      const fields = { channel: channel.name, moved, dropped };
       context.log.info("moved retained values into the channel that claims their topics", fields);
-      if (past > 0) {
-        context.log.warn("a channel deletes retained values that are past its retention_period", {
-          channel: channel.name,
-          values: past,
-        });
-      }
-    } else {
-      context.log.warn("dropped retained values of topics that a channel claims", fields);
     }
+    logDropped(context, channel, channel.kind === "latest" ? past : dropped);
   }
   for (const { channel, filters } of routes.placements()) {
     if (channel.kind !== "latest" || channel.store.size() === 0) continue;
@@ -73,12 +71,33 @@ export async function settleClaims(
   }
 }
 
+export function logDropped(
+  { log }: Context,
+  { name: channel, kind }: Destination,
+  values: number,
+): void {
+  if (values === 0) return;
+  if (kind === "latest") {
+    log.warn("a channel deletes retained values that are past its retention_period", {
+      channel,
+      values,
+    });
+  } else {
+    log.warn("dropped retained values of topics that a channel claims", {
+      channel,
+      moved: 0,
+      dropped: values,
+    });
+  }
+}
+
 async function takeOver(
   context: Context,
   routes: Routes,
   retained: LatestStore,
   published: ReadonlySet<string>,
   taken: Map<Destination, ClaimCounts>,
+  keeps: KeepsClaimed | undefined,
 ): Promise<void> {
   const scan = retained.topics([]);
   for (;;) {
@@ -93,7 +112,7 @@ async function takeOver(
       taken.set(channel, so);
       for (let at = 0; at < of.length; at += MOVED_AT_ONCE) {
         const some = of.slice(at, at + MOVED_AT_ONCE);
-        await take(context, retained, channel, some, published, so).catch(async (error) => {
+        await take(context, retained, channel, some, published, so, keeps).catch(async (error) => {
           throw await explained(error, routes, retained, channel);
         });
       }
@@ -112,26 +131,42 @@ async function take(
   topics: readonly string[],
   published: ReadonlySet<string>,
   taken: ClaimCounts,
+  keeps: KeepsClaimed | undefined,
 ): Promise<void> {
-  const gone: { topic: string; offset: number }[] = [];
-  let moving: Message[] = [];
+  // The broker's own states change without a client's publish, so they must not come back.
+  const mayStay = (message: Message) =>
+    keeps !== undefined && !published.has(message.topic) && !isSystem(message.topic) &&
+    !isExpired(message, context.clock.wall());
+  const all: StoredRecord[] = [];
+  const tooOld = new Set<StoredRecord>();
+  let moving: StoredRecord[] = [];
   for (const topic of topics) {
-    const found = await retained.get(topic);
+    let found = await retained.get(topic);
     if (found === undefined) continue;
-    gone.push({ topic, offset: found.offset });
-    if (channel.kind === "latest" && await isNews(context, channel, found.message)) {
-      moving.push(asRecord(context, found.message));
+    // A batch of pictures need not be in memory if none of them moves.
+    if (channel.kind !== "latest") {
+      found = { ...found, message: { ...found.message, payload: new Uint8Array() } };
     }
+    all.push(found);
+    if (channel.kind !== "latest" || !await isNews(context, channel, found.message)) continue;
+    if (mayStay(found.message) && channel.isPast(found.message)) tooOld.add(found);
+    else moving.push(found);
   }
   // No await may stand between this check and the write, or a newer publish could be overwritten.
-  moving = moving.filter(({ topic }) => !published.has(topic));
+  moving = moving.filter(({ message }) => !published.has(message.topic));
   if (channel.kind === "latest" && moving.length > 0) {
-    await store(channel, moving);
-    taken.past += moving.filter((message) => channel.isPast(message)).length;
+    await store(channel, moving.map(({ message }) => asRecord(context, message)));
+    taken.past += moving.filter(({ message }) => channel.isPast(message)).length;
   }
-  await retained.removeMany(gone);
+  const gone = all.filter((found) =>
+    !mayStay(found.message) ||
+    !keeps!(channel, found, channel.kind === "latest" && !tooOld.has(found))
+  );
+  if (gone.length > 0) {
+    await retained.removeMany(gone.map(({ offset, message: { topic } }) => ({ topic, offset })));
+  }
   taken.moved += moving.length;
-  taken.dropped += gone.length - moving.length;
+  taken.dropped += new Set(gone).difference(new Set(moving)).size;
 }
 
 async function isNews(

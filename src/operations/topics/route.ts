@@ -235,7 +235,7 @@ async function* storedMessages(
       const scan = store.scan("#", 0, false);
       for (let values; (values = await scan.next(BATCH)).length > 0;) {
         yield values.filter(({ message }) =>
-          channel?.kind !== "latest" || channel.holds(message.topic)
+          channel?.kind === "latest" ? channel.holds(message.topic) : !routes.holder(message.topic)
         );
       }
     } else if (store.kind === "append") {

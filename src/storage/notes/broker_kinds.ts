@@ -157,6 +157,17 @@ export const UNDATED_DELETION = noteKind({
   effect: "an answer may not say that a rollup lacks undated rows",
 });
 
+/**
+ * The time of running until the retained messages that each channel has claimed are deleted. The
+ * other fields tell whether they are still the same messages. `newest` is their highest offset.
+ */
+export const CLAIMED_RETAINED = noteKind({
+  store: APPLIED_LIMITS.store,
+  topics: /^claimed$/,
+  shape: mapOf(fields({ filters: text, messages: count, newest: count, leftMs: count })),
+  effect: "retained messages that wait for their deletion wait for a whole day again",
+});
+
 /** The ranges of the dead letters that an operator has retried, purged or erased. */
 export const CLOSED_DEAD_LETTERS = noteKind({
   store: OPERATIONS_NOTES,

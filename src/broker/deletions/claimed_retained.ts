@@ -1,0 +1,241 @@
+/**
+ * Delays the deletion of the retained messages whose topics a channel has claimed. They stay in the
+ * retained store, where readers pass over them, so they are back as soon as the channel is gone. So
+ * do those that a `latest` channel has copied, but they are no problem, since nothing is lost with them.
+ */
+import { Serial } from "../../platform/async/serial.ts";
+import { memory } from "../../platform/memory/account.ts";
+import { counted } from "../../platform/text/counted.ts";
+import { type Provider, RETAINED, StorageFailure } from "../../storage/contract.ts";
+import { CLAIMED_RETAINED } from "../../storage/notes/broker_kinds.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
+import { retainedText, storeRows } from "../../storage/notes/rows.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
+import type { Offset, StoredRecord } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { Destination } from "../destination.ts";
+import { logDropped, settleClaims } from "../publishing/retained_moves.ts";
+import type { Routes } from "../routes.ts";
+import { type DelayedDeletions, DELETION_DELAY_MS } from "./delayed_deletions.ts";
+
+const NOTE_TOPIC = "claimed";
+const TOPICS_AT_ONCE = 256;
+const ENTRY_BYTES = 96;
+
+type ClaimWait = NoteOf<typeof CLAIMED_RETAINED>[string];
+
+class RetainedClaim {
+  readonly offsets = new Map<string, Offset>();
+  /** The topics whose messages the channel has not copied. */
+  readonly lost = new Set<string>();
+  /** The topics with a newer publish. Their messages may not have left the store yet. */
+  readonly outdated = new Set<string>();
+
+  forget(topic: string): void {
+    this.offsets.delete(topic);
+    this.lost.delete(topic);
+  }
+}
+
+export class ClaimedRetained {
+  readonly #claims = new Map<Destination, RetainedClaim>();
+  #waits: Map<string, ClaimWait> | undefined;
+  #stored = "{}";
+  /** Each collects the newer publishes for one search of the retained store. */
+  readonly #watches = new Set<Set<string>>();
+  readonly #turn = new Serial();
+  #uncount: (() => void) | undefined;
+
+  constructor(
+    private readonly context: Context,
+    private readonly routes: Routes,
+    private readonly provider: Provider,
+    private readonly deletions: DelayedDeletions,
+  ) {}
+
+  /** Returns true if no reader may get the message that the retained store has for this topic. */
+  hides(topic: string): boolean {
+    return this.#waits !== undefined && this.routes.holder(topic) !== undefined;
+  }
+
+  /** Call it before the publish is stored, so that no kill brings the older message back. */
+  published(channel: Destination, topic: string, retain: boolean): void {
+    if (!retain && channel.kind !== "latest") return;
+    if (this.#watches.size > 0) { for (const watch of this.#watches) watch.add(topic); }
+    const claim = this.#claims.get(channel);
+    const offset = claim?.offsets.get(topic);
+    if (claim === undefined || offset === undefined) return;
+    claim.forget(topic);
+    claim.outdated.add(topic);
+    const store = this.provider.latest(RETAINED);
+    const message = retainedText(topic, "");
+    storeRows(this.provider, [{ kind: "retain", store, message, offset: 0 }])
+      // Full storage may refuse a row, but takes a removal.
+      .catch(() => store.removeMany([{ topic, offset }]))
+      .catch((error) => {
+        claim.offsets.set(topic, offset);
+        this.#failed(error);
+      });
+  }
+
+  /** Adds the topics of newer publishes to a set, until its `settle` has ended. */
+  watch(published: Set<string>): void {
+    this.#watches.add(published);
+  }
+
+  /**
+   * Does `settleClaims`, and begins or continues the waits for what that would delete.
+   * @throws StorageFailure
+   */
+  settle(published = new Set<string>()): Promise<void> {
+    this.watch(published);
+    return this.#turn.run(() => this.#settle(published))
+      .finally(() => this.#watches.delete(published));
+  }
+
+  /** With a longer retention, a `latest` channel takes the messages that were too old for it. */
+  retentionChanged(channel: Destination): void {
+    if (this.#claims.get(channel)?.lost.size) this.settle().catch((error) => this.#failed(error));
+  }
+
+  async #settle(published: Set<string>): Promise<void> {
+    const { context, routes, provider, deletions } = this;
+    const store = provider.latest(RETAINED);
+    for (const { outdated } of this.#claims.values()) {
+      for (const each of outdated) published.add(each);
+    }
+    if (!deletions.isOn) return await settleClaims(context, routes, store, published);
+    this.#waits ??= await this.#load();
+    const search = (keepsCopied: boolean) =>
+      settleClaims(context, routes, store, published, (channel, found, isCopied) => {
+        // A channel with a narrower filter may have taken the topic from another.
+        for (const claim of this.#claims.values()) claim.forget(found.message.topic);
+        if (isCopied && !keepsCopied) return false;
+        this.#keep(channel, found, isCopied);
+        return true;
+      });
+    try {
+      await search(true);
+    } catch (error) {
+      // There may be room to move the messages, though none to have them twice.
+      if (!(error instanceof StorageFailure && error.kind === "full")) throw error;
+      await search(false);
+    } finally {
+      const earlier = this.#waits;
+      this.#waits = new Map();
+      for (const [channel, claim] of this.#claims) {
+        this.#begin(channel, claim, earlier.get(channel.name));
+      }
+      await this.#store();
+    }
+  }
+
+  #keep(
+    channel: Destination,
+    { offset, message: { topic } }: StoredRecord,
+    isCopied: boolean,
+  ): void {
+    const claim = this.#claims.getOrInsertComputed(channel, () => new RetainedClaim());
+    claim.offsets.set(topic, offset);
+    if (!isCopied) claim.lost.add(topic);
+    this.#uncount ??= memory.add({
+      name: "claimed_retained",
+      measure: (report) => {
+        for (const [{ name }, { offsets, outdated }] of this.#claims) {
+          const topics = [...offsets.keys(), ...outdated];
+          report(topics.reduce((sum, each) => sum + ENTRY_BYTES + each.length, 0), "channel", name);
+        }
+      },
+    });
+  }
+
+  /** The wait begins again if it may have messages that the earlier one had not. */
+  #begin(channel: Destination, claim: RetainedClaim, earlier: ClaimWait | undefined): void {
+    const { name } = channel;
+    const { deletions, provider } = this;
+    const subject = subjectOfClaim(channel);
+    const wait = {
+      filters: this.routes.placement(name)!.filters.join(),
+      messages: claim.offsets.size,
+      newest: claim.offsets.values().reduce((one, other) => Math.max(one, other), 0),
+      leftMs: DELETION_DELAY_MS,
+    };
+    const continues = earlier?.filters === wait.filters && wait.messages <= earlier.messages &&
+      wait.newest <= earlier.newest;
+    if (continues) wait.leftMs = deletions.leftMs(subject) ?? earlier.leftMs;
+    this.#waits!.set(name, wait);
+    deletions.begin({
+      subject,
+      provider,
+      loses: () =>
+        claim.lost.size === 0 ? undefined : `the retained messages of ` +
+          `${counted(claim.lost.size, "topic")} that channel ${name} has taken`,
+      checkpoint: async (leftMs) => {
+        wait.leftMs = leftMs;
+        await this.#store();
+        if (deletions.leftMs(subject) !== undefined) await this.#forgetGone(claim);
+      },
+      end: () => this.#turn.run(() => this.#end(channel, claim)),
+    }, wait.leftMs);
+  }
+
+  /** Expiry, retention and erasures take these messages as they take any retained one. */
+  async #forgetGone(claim: RetainedClaim): Promise<void> {
+    const gone = new Set(claim.lost);
+    const scan = this.provider.latest(RETAINED).topics([]);
+    for (let page; gone.size > 0 && (page = await scan.next(TOPICS_AT_ONCE)).length > 0;) {
+      for (const topic of page) gone.delete(topic);
+    }
+    for (const topic of gone) claim.forget(topic);
+  }
+
+  /** After a failure the messages stay hidden, and the next start continues their wait. */
+  async #end(channel: Destination, claim: RetainedClaim): Promise<void> {
+    // A search that had its turn first has begun the wait again.
+    this.deletions.cancel(subjectOfClaim(channel));
+    const all = Array.from(claim.offsets, ([topic, offset]) => ({ topic, offset }));
+    for (let at = 0; at < all.length; at += TOPICS_AT_ONCE) {
+      await this.provider.latest(RETAINED).removeMany(all.slice(at, at + TOPICS_AT_ONCE));
+    }
+    logDropped(this.context, channel, claim.lost.size);
+    this.#claims.delete(channel);
+    this.#waits!.delete(channel.name);
+    if (this.#claims.size === 0) this.close();
+    await this.#store();
+  }
+
+  close(): void {
+    this.#uncount?.();
+    this.#uncount = undefined;
+  }
+
+  /** Without the note, each wait begins again. */
+  async #load(): Promise<Map<string, ClaimWait>> {
+    const note = await NoteStore.open(this.provider, CLAIMED_RETAINED)
+      .then((notes) => notes.read(NOTE_TOPIC)).catch((error) => this.#failed(error)) ?? {};
+    this.#stored = JSON.stringify(note);
+    return new Map(Object.entries(note));
+  }
+
+  /** A failure is logged, and the next checkpoint tries again. */
+  async #store(): Promise<void> {
+    const text = JSON.stringify(Object.fromEntries(this.#waits!));
+    if (text === this.#stored) return;
+    this.#stored = text;
+    try {
+      const notes = await NoteStore.open(this.provider, CLAIMED_RETAINED);
+      await notes.writeWithReserve(NOTE_TOPIC, JSON.parse(text), this.context.clock.wall());
+    } catch (error) {
+      this.#stored = "";
+      this.#failed(error);
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.deletions.failed(this.provider, error);
+  }
+}
+
+function subjectOfClaim({ name }: Destination): string {
+  return `retained:${name}`;
+}

@@ -1,0 +1,116 @@
+/** The retained messages whose topics a channel claims are kept for a day, and nobody gets them. */
+import assert from "node:assert/strict";
+import { left, nothingMore, published, publishedTwice, subscribed, takenAll } from "../support/clients.ts";
+import { type House, overBoth, text } from "../support/house.ts";
+import { command } from "../support/same_thread.ts";
+import { DAY, HOUR, InProcessServer } from "../support/server.ts";
+import { until } from "../support/wait.ts";
+
+const SITE = { defaults: 2027, snapshots: true } as const;
+const RETAIN = { retain: true };
+const NONE = "other: {type: append}";
+const CHANNELS = "log: {type: append, start: tail}\njobs: {type: queue}\n" +
+  "state: {type: latest, retention_period: 7d}";
+
+async function retain(house: House, ...topics: string[]): Promise<void> {
+  using client = await house.client();
+  for (const topic of topics) await published(client, topic, "old", RETAIN);
+  await left(client);
+}
+
+async function expectValues(house: House, ...topics: string[]): Promise<void> {
+  using client = await house.client();
+  await subscribed(client, "#");
+  const values = await takenAll(client, topics.length);
+  assert.deepEqual(values.map((each) => `${each.topic} ${text(each)}`).sort(), topics.map((each) => `${each} old`));
+  await nothingMore(client);
+  await left(client);
+}
+
+function restartWith(house: House, channels: string): Promise<void> {
+  house.change({ channels });
+  return house.restart();
+}
+
+const waiting = (house: House) => Array.from(house.broker.deletions.problems(), ({ text }) =>
+  /\d+ topics? that channel \w+/.exec(text)![0]).sort();
+
+overBoth("claimed retained messages are hidden, and return without the channel", SITE, async (house) => {
+  await retain(house, "jobs/a", "log/a", "state/aged");
+  await house.restart(8 * DAY);
+  await retain(house, "plain", "state/a");
+  await restartWith(house, CHANNELS);
+  await house.restart(2 * DAY);
+  assert.deepEqual(waiting(house), ["jobs", "log", "state"].map((name) => `1 topic that channel ${name}`));
+  await expectValues(house, "plain", "state/a");
+  await restartWith(house, NONE);
+  assert.deepEqual(waiting(house), []);
+  await expectValues(house, "jobs/a", "log/a", "plain", "state/a", "state/aged");
+});
+
+overBoth("a newer retained publish or a clearing removes a claimed message", SITE, async (house, provider) => {
+  const names = ["jobs", "log", "state"];
+  for (const name of names) await retain(house, ...["newer", "twice", "cleared", "live"].map((end) => `${name}/${end}`));
+  await restartWith(house, CHANNELS);
+  using client = await house.client();
+  for (const name of names) {
+    await published(client, `${name}/live`, "new");
+    await publishedTwice(client, `${name}/twice`, "new", RETAIN);
+    await published(client, `${name}/cleared`, "", RETAIN);
+    await published(client, `${name}/newer`, "new", RETAIN);
+  }
+  assert.deepEqual(waiting(house), ["1 topic that channel jobs", "1 topic that channel log"]);
+  await using killed = provider === "sqlite" ? await house.killed() : undefined;
+  await restartWith(killed ?? house, NONE);
+  await expectValues(killed ?? house, "jobs/live", "log/live");
+});
+
+overBoth("a restart continues the day, and a wider filter begins it again", SITE, async (house) => {
+  await retain(house, "jobs/a", "log/a", "state/a", "wider/a");
+  await restartWith(house, CHANNELS);
+  await house.time.leap(23 * HOUR);
+  await restartWith(house, CHANNELS.replace("start:", 'filter: "{log,wider}/#", start:'));
+  await house.time.leap(HOUR);
+  await until("the deletion", () => house.broker.retained.size() === 2);
+  assert.deepEqual(waiting(house), ["2 topics that channel log"]);
+  await expectValues(house, "state/a");
+  await restartWith(house, NONE);
+  await expectValues(house, "log/a", "wider/a");
+});
+
+overBoth("messages move into a latest channel without room to keep them twice", {
+  ...SITE,
+  providerKeys: "max_bytes: 3MiB",
+  limits: "max_message_size: 4KiB",
+}, async (house) => {
+  using client = await house.client();
+  for (let n = 0; n < 600; n++) await published(client, `state/${n}`, "x".repeat(3_000), RETAIN);
+  await restartWith(house, CHANNELS);
+  assert.equal(house.broker.retained.size(), 0);
+  assert.equal(house.broker.providers.get("store")!.latest("state").size(), 600);
+}, ["memory"]);
+
+Deno.test("after a reload, the operator decides what becomes of claimed messages", async () => {
+  await using server = await InProcessServer.start({ defaults: 2027 });
+  await server.publish(...["log", "jobs", "state"].map((name) => [`${name}/a`, "1", RETAIN] as const));
+  await server.restart(8 * DAY);
+  const stored = (name = "$saguin/retained") =>
+    server.sql(`SELECT topic FROM latest_values WHERE channel = '${name}' ORDER BY topic`).join();
+  server.configure({ channels: CHANNELS });
+  const { stderr } = await command("--check-config", server.file);
+  assert.match(stderr, /channel log would delete 1 retained .* waits for up to a day/);
+  await server.reload({});
+  assert.equal((await server.problems("delayed_deletion")).length, 3);
+  assert.equal(await server.act("delete-retained", { topic: "jobs/a" }), 404);
+
+  await server.reload({ channels: CHANNELS.replace("7d", "none") });
+  await until("the move", async () => (await server.problems("delayed_deletion")).length === 2);
+  assert.equal(stored("state"), "state/a");
+  assert.equal(await server.act("delete-now", { subject: "retained:log" }), 200);
+  assert.equal(stored(), "jobs/a,state/a");
+
+  await server.reload({ providerKeys: undefined, defaults: undefined });
+  await until("the deletion", () => stored() === "");
+  assert.deepEqual(await server.problems("delayed_deletion"), []);
+  assert.equal(stored("state"), "state/a");
+});
