@@ -5,6 +5,7 @@ import { behindLinks, inodeAt } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import { dryRunStorage } from "../server/dry_run/data.ts";
 import { editsFolderWarnings } from "../server/dry_run/edits_folder.ts";
+import { withWait } from "../server/dry_run/losses.ts";
 import { tryPorts } from "../server/dry_run/ports.ts";
 import { lossesIn } from "../server/dry_run/stored.ts";
 import { unusedData } from "../server/warnings/unused_data.ts";
@@ -34,8 +35,8 @@ export async function dryRunStart(
     quick: !strict,
   });
   const retained = await retainedWarnings(configuration, passed);
-  const notes = retained.note ? [`note: ${retained.note}`] : [];
-  const warnings = retained.warnings.concat(
+  const notes = retained.note ? [`note: ${withWait(retained.note, configuration)}`] : [];
+  const warnings = retained.warnings.map((says) => withWait(says, configuration)).concat(
     salvaged.map((name) => `provider ${name} is damaged, and a start will try to salvage it`),
   );
   for (const provider of passed) {
@@ -45,7 +46,9 @@ export async function dryRunStart(
       unread.push(`provider ${provider.name}: the messages of its channels: ${errorText(error)}`);
     }
     try {
-      warnings.push(...(await lossesIn(provider, configuration)).map(({ says }) => says));
+      for (const { says, deletes = false } of await lossesIn(provider, configuration)) {
+        warnings.push(withWait(says, configuration, deletes));
+      }
     } catch (error) {
       // The start does not read the rows of tables, so a failure here does not stop it.
       unread.push(`provider ${provider.name}: the rows of its tables: ${errorText(error)}`);

@@ -13,7 +13,7 @@ import {
   lossBySize,
   oldestOf,
 } from "../server/dry_run/channel_losses.ts";
-import { SLACK_MS } from "../server/dry_run/losses.ts";
+import { SLACK_MS, withWait } from "../server/dry_run/losses.ts";
 import {
   type ChannelCounters,
   type ChannelData,
@@ -37,7 +37,9 @@ export async function retentionWarnings(
   const warningsIn = async (data: ChannelData, ranUntil = 0) => {
     const warnings: string[] = [];
     for (const store of stores) {
-      for await (const says of lossesOf(store, data, ranUntil)) warnings.push(says);
+      for await (const says of lossesOf(store, data, ranUntil)) {
+        warnings.push(withWait(says, configuration, store.type !== "queue"));
+      }
     }
     return warnings;
   };

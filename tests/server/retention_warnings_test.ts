@@ -28,9 +28,9 @@ const LOST = [
 
 const firstClauses = (warnings: string[]) => warnings.map((each) => each.split(",")[0]).sort();
 
-for (const provider of ["sqlite", "memory"] as const) {
+for (const [provider, defaults] of [["sqlite", 2027], ["memory", undefined]] as const) {
   Deno.test(`the check and a reload name each channel that loses messages (${provider})`, async () => {
-    await using server = new InProcessServer({ provider, ...limits("30d", "2MiB") });
+    await using server = new InProcessServer({ provider, defaults, ...limits("30d", "2MiB") });
     server.configure({ snapshotDir: server.place.directory });
     // The check reads the real clock.
     server.time.begin(Date.now() - 10 * DAY - START);
@@ -54,6 +54,14 @@ for (const provider of ["sqlite", "memory"] as const) {
       server.log.lines.length = 0;
       assert.ok(await server.reload({}));
       const logged = server.log.lines.filter(({ msg }) => /takes messages out/.test(msg));
+      const said = [...stderr.split("\n"), ...logged.map(({ fields }) => `${fields.how}`)];
+      for (const line of said.filter((each) => /to keep them/.test(each))) {
+        assert.equal(
+          /waits for up to a day/.test(line),
+          defaults === 2027 && !/jobs/.test(line),
+          line,
+        );
+      }
       return {
         check: firstClauses(stderr.match(/(?<=warning: ).*to keep them.*/g) ?? []),
         reload: firstClauses(logged.map(({ fields }) => `${fields.how}`)),

@@ -1,5 +1,5 @@
 /** Finds the stored rows and figures that a configuration would take out of queries. */
-import type { IngestTableConfiguration } from "../../config/configuration.ts";
+import type { Configuration, IngestTableConfiguration } from "../../config/configuration.ts";
 import { quoted } from "../../config/ingest/names.ts";
 import {
   type Column,
@@ -31,6 +31,13 @@ export interface Loss {
   /** True if retention deletes the rows or figures. */
   readonly deletes?: boolean;
   readonly hasNoRoute?: boolean;
+}
+
+/** Completes a warning of a deletion. The wait may have begun already, and full storage ends it. */
+export function withWait(says: string, { storage }: Configuration, deletes = true): string {
+  return deletes && storage.delayDeletions
+    ? `${says}; after a change, the deletion waits for up to a day of running`
+    : says;
 }
 
 export interface LossScope {

@@ -20,6 +20,7 @@ export async function tablesToHold(
   running: Configuration,
   now: Configuration,
   log: Log,
+  by: "file" | "page" = "file",
 ): Promise<Set<string>> {
   const name = (running.ingest ?? now.ingest)!.storage;
   if (!providersInUse(running).has(name)) return new Set();
@@ -29,7 +30,7 @@ export async function tablesToHold(
       return [];
     },
   );
-  logLosses(losses, log);
+  logLosses(losses, log, by === "file" ? now : undefined);
   const timeIn = ({ ingest }: Configuration, name: string) =>
     ingest?.tables.filter((table) => table.name === name).map(timeColumnOf).join();
   return new Set(

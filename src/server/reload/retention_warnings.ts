@@ -8,6 +8,7 @@ import type { AnyStore } from "../../storage/opening/unconfigured.ts";
 import { messagesOf } from "../../storage/paging/value_pages.ts";
 import type { Message } from "../../storage/record.ts";
 import { limitedStores, lossByAge, lossBySize, oldestOf } from "../dry_run/channel_losses.ts";
+import { withWait } from "../dry_run/losses.ts";
 
 /** A database that does not answer must not hold up a reload. */
 const READ_WAIT_MS = 5_000;
@@ -27,8 +28,11 @@ export async function warnOfRetention(
       const store = byName.get(name);
       if (store?.kind !== type) continue;
       const before = earlier.get(name);
-      const warn = (how: string) =>
-        log.warn("the configuration takes messages out of a channel", { channel: name, how });
+      const warn = (says: string) =>
+        log.warn("the configuration takes messages out of a channel", {
+          channel: name,
+          how: withWait(says, now, type !== "queue"),
+        });
       if (periodMs < (before?.periodMs ?? Infinity)) {
         const wall = clock.wall();
         const oldest = await oldestOf(limited, firstToExpire(store, wall), wall);

@@ -56,7 +56,7 @@ export async function save(
   if (!mayDeleteRows) await checkRowsStay(inForce, now, room);
   const heldTables = isDeepStrictEqual(inForce.configuration.ingest, now.configuration.ingest)
     ? undefined
-    : await tablesToHold(inForce.configuration, now.configuration, log);
+    : await tablesToHold(inForce.configuration, now.configuration, log, "page");
   const settings = editsInForce(inForce, now, { ...room, heldTables });
   for (const each of changes) checkIsInForce(each, now.settings, settings);
   const next = resolve(settings, now.configuration.file);
