@@ -2,6 +2,7 @@ import type { AccessControl } from "../auth/acl/access.ts";
 import type { SystemTopics } from "../broker/broadcast/system_topics.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
+import type { AppliedLimits } from "../broker/deletions/applied_limits.ts";
 import type { Peers } from "../broker/peers/peers.ts";
 import type { OptionalSpace } from "../broker/publishing/optional_space.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
@@ -17,6 +18,7 @@ export interface BridgeCore {
   readonly providers: ReadonlyMap<string, Provider>;
   readonly retained: LatestStore;
   readonly publisher: Publisher;
+  readonly limits: AppliedLimits;
   readonly peers: Peers;
   readonly system: SystemTopics;
   readonly optionalSpace: OptionalSpace;

@@ -1,6 +1,13 @@
 /** The retained messages whose topics a channel claims are kept for a day, and nobody gets them. */
 import assert from "node:assert/strict";
-import { left, nothingMore, published, publishedTwice, subscribed, takenAll } from "../support/clients.ts";
+import {
+  left,
+  nothingMore,
+  published,
+  publishedTwice,
+  subscribed,
+  takenAll,
+} from "../support/clients.ts";
 import { type House, overBoth, text } from "../support/house.ts";
 import { command } from "../support/same_thread.ts";
 import { DAY, HOUR, InProcessServer } from "../support/server.ts";
@@ -22,7 +29,10 @@ async function expectValues(house: House, ...topics: string[]): Promise<void> {
   using client = await house.client();
   await subscribed(client, "#");
   const values = await takenAll(client, topics.length);
-  assert.deepEqual(values.map((each) => `${each.topic} ${text(each)}`).sort(), topics.map((each) => `${each} old`));
+  assert.deepEqual(
+    values.map((each) => `${each.topic} ${text(each)}`).sort(),
+    topics.map((each) => `${each} old`),
+  );
   await nothingMore(client);
   await left(client);
 }
@@ -32,38 +42,54 @@ function restartWith(house: House, channels: string): Promise<void> {
   return house.restart();
 }
 
-const waiting = (house: House) => Array.from(house.broker.deletions.problems(), ({ text }) =>
-  /\d+ topics? that channel \w+/.exec(text)![0]).sort();
+const waiting = (house: House) =>
+  Array.from(
+    house.broker.deletions.problems(),
+    ({ text }) => /\d+ topics? that channel \w+/.exec(text)![0],
+  ).sort();
 
-overBoth("claimed retained messages are hidden, and return without the channel", SITE, async (house) => {
-  await retain(house, "jobs/a", "log/a", "state/aged");
-  await house.restart(8 * DAY);
-  await retain(house, "plain", "state/a");
-  await restartWith(house, CHANNELS);
-  await house.restart(2 * DAY);
-  assert.deepEqual(waiting(house), ["jobs", "log", "state"].map((name) => `1 topic that channel ${name}`));
-  await expectValues(house, "plain", "state/a");
-  await restartWith(house, NONE);
-  assert.deepEqual(waiting(house), []);
-  await expectValues(house, "jobs/a", "log/a", "plain", "state/a", "state/aged");
-});
+overBoth(
+  "claimed retained messages are hidden, and return without the channel",
+  SITE,
+  async (house) => {
+    await retain(house, "jobs/a", "log/a", "state/aged");
+    await house.restart(8 * DAY);
+    await retain(house, "plain", "state/a");
+    await restartWith(house, CHANNELS);
+    await house.restart(2 * DAY);
+    assert.deepEqual(
+      waiting(house),
+      ["jobs", "log", "state"].map((name) => `1 topic that channel ${name}`),
+    );
+    await expectValues(house, "plain", "state/a");
+    await restartWith(house, NONE);
+    assert.deepEqual(waiting(house), []);
+    await expectValues(house, "jobs/a", "log/a", "plain", "state/a", "state/aged");
+  },
+);
 
-overBoth("a newer retained publish or a clearing removes a claimed message", SITE, async (house, provider) => {
-  const names = ["jobs", "log", "state"];
-  for (const name of names) await retain(house, ...["newer", "twice", "cleared", "live"].map((end) => `${name}/${end}`));
-  await restartWith(house, CHANNELS);
-  using client = await house.client();
-  for (const name of names) {
-    await published(client, `${name}/live`, "new");
-    await publishedTwice(client, `${name}/twice`, "new", RETAIN);
-    await published(client, `${name}/cleared`, "", RETAIN);
-    await published(client, `${name}/newer`, "new", RETAIN);
-  }
-  assert.deepEqual(waiting(house), ["1 topic that channel jobs", "1 topic that channel log"]);
-  await using killed = provider === "sqlite" ? await house.killed() : undefined;
-  await restartWith(killed ?? house, NONE);
-  await expectValues(killed ?? house, "jobs/live", "log/live");
-});
+overBoth(
+  "a newer retained publish or a clearing removes a claimed message",
+  SITE,
+  async (house, provider) => {
+    const names = ["jobs", "log", "state"];
+    for (const name of names) {
+      await retain(house, ...["newer", "twice", "cleared", "live"].map((end) => `${name}/${end}`));
+    }
+    await restartWith(house, CHANNELS);
+    using client = await house.client();
+    for (const name of names) {
+      await published(client, `${name}/live`, "new");
+      await publishedTwice(client, `${name}/twice`, "new", RETAIN);
+      await published(client, `${name}/cleared`, "", RETAIN);
+      await published(client, `${name}/newer`, "new", RETAIN);
+    }
+    assert.deepEqual(waiting(house), ["1 topic that channel jobs", "1 topic that channel log"]);
+    await using killed = provider === "sqlite" ? await house.killed() : undefined;
+    await restartWith(killed ?? house, NONE);
+    await expectValues(killed ?? house, "jobs/live", "log/live");
+  },
+);
 
 overBoth("a restart continues the day, and a wider filter begins it again", SITE, async (house) => {
   await retain(house, "jobs/a", "log/a", "state/a", "wider/a");
@@ -92,7 +118,9 @@ overBoth("messages move into a latest channel without room to keep them twice", 
 
 Deno.test("after a reload, the operator decides what becomes of claimed messages", async () => {
   await using server = await InProcessServer.start({ defaults: 2027 });
-  await server.publish(...["log", "jobs", "state"].map((name) => [`${name}/a`, "1", RETAIN] as const));
+  await server.publish(
+    ...["log", "jobs", "state"].map((name) => [`${name}/a`, "1", RETAIN] as const),
+  );
   await server.restart(8 * DAY);
   const stored = (name = "$saguin/retained") =>
     server.sql(`SELECT topic FROM latest_values WHERE channel = '${name}' ORDER BY topic`).join();
@@ -109,7 +137,7 @@ Deno.test("after a reload, the operator decides what becomes of claimed messages
   assert.equal(await server.act("delete-now", { subject: "retained:log" }), 200);
   assert.equal(stored(), "jobs/a,state/a");
 
-  await server.reload({ providerKeys: undefined, defaults: undefined });
+  await server.reload({ defaults: undefined });
   await until("the deletion", () => stored() === "");
   assert.deepEqual(await server.problems("delayed_deletion"), []);
   assert.equal(stored("state"), "state/a");

@@ -1,4 +1,5 @@
 import { Tail } from "../../broker/tail.ts";
+import type { AppliedLimits } from "../../broker/deletions/applied_limits.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
 import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
 import { isExpired } from "../../broker/session/delivery.ts";
@@ -19,6 +20,7 @@ const SCAN = { records: 256, bytes: 256 * 1024 };
 interface OutageBuffer {
   readonly store: AppendStore;
   readonly room: OptionalSpace;
+  readonly limits: AppliedLimits;
   /** The offset at which the rule resumes reading, or undefined if it has no position here yet. */
   readonly start: Offset | undefined;
   /** There are several if a configuration change has replaced the buffer's rule with several. */
@@ -183,17 +185,22 @@ export class KeptSource implements BridgeSource {
     }
     const { keep } = rule.settings;
     if (rule.deps.stopped || keep === undefined || store.floor() === store.next()) return;
-    const own = keep.store === store.channel;
-    if (keep.written) return void await this.#trim(0n, own ? keep.bytes : undefined);
-    const { context } = rule.deps;
+    const { retentionBytes, retentionPeriodMs } = this.buffer.limits.inBuffer(keep);
+    const bytes = keep.store === store.channel ? retentionBytes : undefined;
+    if (keep.written) return void await this.#trim(0n, bytes);
+    if (retentionPeriodMs !== undefined) await this.#trimByAge();
+    const spare = Math.max(1, store.bytes() - this.buffer.room.excess);
+    await this.#trim(0n, Math.min(bytes ?? Infinity, spare));
+  }
+
+  async #trimByAge(): Promise<void> {
+    const { store, rule: { deps: { context } } } = this;
     const now = context.clock.wall();
     const undated = new UndatedRetention(this.provider, context);
     const kept = await undated.firstKept(store, now, DEFAULT_KEEP_MS);
     // A cutoff from before a step back of the clock would delete everything.
     if (context.clock.wall() < now) return;
     await this.#trim(now - fromMilliseconds(DEFAULT_KEEP_MS), undefined, kept);
-    const spare = Math.max(1, store.bytes() - this.buffer.room.excess);
-    await this.#trim(0n, own ? Math.min(keep.bytes, spare) : spare);
   }
 
   async #trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<void> {

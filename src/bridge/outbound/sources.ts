@@ -100,7 +100,7 @@ export async function openSources(
  */
 async function openOrdinary(
   rule: OutboundRule,
-  { optionalSpace: room }: BridgeCore,
+  { optionalSpace: room, limits }: BridgeCore,
   history: RuleHistory,
   newLane: (stored: boolean) => BridgeLane,
 ): Promise<OrdinarySource> {
@@ -117,7 +117,7 @@ async function openOrdinary(
     history.bufferReaders.set(store, readers);
     const older = [...buffers];
     const waits = () => older.some(({ drained }) => !drained);
-    buffers.push(await KeptSource.open(rule, { store, room, start, readers, waits }, lane));
+    buffers.push(await KeptSource.open(rule, { store, room, limits, start, readers, waits }, lane));
   }
   const live = new LiveSource(rule, history.home, newLane(false));
   return new OrdinarySource(rule, room, live, buffers, keep && buffers.at(-1));

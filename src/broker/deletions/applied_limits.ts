@@ -1,3 +1,4 @@
+import { type BridgeRule, DEFAULT_KEEP_MS } from "../../config/resolve/bridges.ts";
 import type { Configuration, IngestTableConfiguration } from "../../config/configuration.ts";
 
 export type LimitName = "retentionPeriodMs" | "retentionBytes" | "deletionRetentionPeriodMs";
@@ -7,8 +8,18 @@ export type RetentionLimits = { readonly [name in LimitName]?: number | undefine
 
 export const RETAINED_SUBJECT = "retained";
 
-export function subjectOf(kind: "channel" | "table" | "rollup", name: string): string {
+export function subjectOf(kind: "channel" | "table" | "rollup" | "buffer", name: string): string {
   return `${kind}:${name}`;
+}
+
+type RuleBuffer = NonNullable<BridgeRule["keep"]>;
+
+/** Rules with the same filter share a buffer, and each of them trims it. */
+export function bufferLimits(rules: readonly RuleBuffer[]): RetentionLimits {
+  return {
+    retentionPeriodMs: rules.every(({ written }) => written) ? undefined : DEFAULT_KEEP_MS,
+    retentionBytes: Math.min(...rules.map(({ bytes }) => bytes)),
+  };
 }
 
 /** The limits by which retention deletes. While a deletion waits, they are wider than the file's. */
@@ -33,6 +44,10 @@ export class AppliedLimits {
   inTable(table: IngestTableConfiguration): IngestTableConfiguration {
     const rollups = table.rollups?.map((each) => this.#over(each, subjectOf("rollup", each.name)));
     return { ...this.#over(table, subjectOf("table", table.name)), ...rollups && { rollups } };
+  }
+
+  inBuffer(keep: RuleBuffer): RetentionLimits {
+    return this.#over(bufferLimits([keep]), subjectOf("buffer", keep.store));
   }
 
   #over<T>(configured: T, subject: string): T {

@@ -1,5 +1,6 @@
-/** Gives one view of all the data that retention deletes: channels, retained messages, tables and rollups. */
+/** Gives one view of what retention deletes from: channels, retained messages, tables, rollups and buffers. */
 import {
+  bufferLimits,
   type LimitName,
   RETAINED_SUBJECT,
   type RetentionLimits,
@@ -11,9 +12,15 @@ import type {
   Configuration,
   IngestTableConfiguration,
 } from "../../config/configuration.ts";
+import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { Rollup } from "../../config/ingest/table.ts";
 import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
-import { type LatestStore, type Provider, RETAINED } from "../../storage/contract.ts";
+import {
+  type LatestStore,
+  type Provider,
+  RETAINED,
+  type StoreSpec,
+} from "../../storage/contract.ts";
 import type { IngestScan } from "../../storage/contract/ingest.ts";
 import { diedAt } from "../../storage/jobs/death_time.ts";
 import { CERTIFICATES } from "../../topics/filter.ts";
@@ -33,6 +40,8 @@ export interface LimitedData {
   readonly provider: Provider;
   /** The limits of the file. It has a property for each that this kind of data can have. */
   readonly wanted: RetentionLimits;
+  /** A store that its owner opens later, and that must be opened before a read. */
+  readonly unopened?: StoreSpec;
   /** Names what a limit deletes, such as "records of channel events". */
   things(limit: LimitName): string;
   /** Returns true if something that this period deletes has its time in the span. */
@@ -43,9 +52,9 @@ export interface LimitedData {
   room?(applied: RetentionLimits): BoundedRoom | undefined;
 }
 
-/** All stores and tables of the configuration must be open. A queue's jobs have no retention. */
+/** The channels and tables of the configuration must be open. A queue's jobs have no retention. */
 export function* limitedDataOf(
-  { channels, retained, ingest }: Configuration,
+  { channels, retained, ingest, bridges, session }: Configuration,
   providers: ReadonlyMap<string, Provider>,
 ): Iterable<LimitedData> {
   for (const channel of channels) {
@@ -67,6 +76,7 @@ export function* limitedDataOf(
     wanted: { retentionPeriodMs: retained.retentionPeriodMs },
     things: () => "retained messages",
   };
+  for (const bridge of bridges) yield* ofBuffers(bridge, providers.get(session.storage)!);
   for (const table of ingest?.tables ?? []) {
     const provider = providers.get(ingest!.storage)!;
     yield ofTable(table, provider);
@@ -74,11 +84,16 @@ export function* limitedDataOf(
   }
 }
 
-function ofLog(channel: AppendChannelConfiguration, provider: Provider): LimitedData {
+type LimitedLog =
+  & RetentionLimits
+  & { readonly name: string }
+  & Partial<Pick<AppendChannelConfiguration, "deadLetterOf" | "maxBytes">>;
+
+function ofLog(channel: LimitedLog, provider: Provider): LimitedData {
   const { name, deadLetterOf, retentionPeriodMs, retentionBytes, maxBytes = Infinity } = channel;
-  const store = provider.append(name);
+  const store = () => provider.append(name);
   const timeAt = async (offset: number): Promise<number> => {
-    const page = await store.readFrom(Math.max(offset, store.floor()), 1, 1);
+    const page = await store().readFrom(Math.max(offset, store().floor()), 1, 1);
     if (page.belowFloor) return timeAt(page.floor);
     const message = page.records.at(0)?.message;
     if (message === undefined) return Infinity;
@@ -92,16 +107,31 @@ function ofLog(channel: AppendChannelConfiguration, provider: Provider): Limited
       deadLetterOf ? `dead letters of queue ${deadLetterOf}` : `records of channel ${name}`,
     // A log is deleted from its start, so its first record decides.
     async has({ from = 0, to = Infinity }) {
-      if (store.floor() === store.next()) return false;
-      const first = from > 0 ? await store.firstAtOrAfter(fromMilliseconds(from)) : undefined;
+      if (store().floor() === store().next()) return false;
+      const first = from > 0 ? await store().firstAtOrAfter(fromMilliseconds(from)) : undefined;
       return first?.found !== false && await timeAt(first?.offset ?? 0) < to;
     },
-    newest: (to) => timeAt(store.next() - 1).then((at) => at < to ? at : 0),
-    bytes: () => store.bytes(),
+    newest: (to) => timeAt(store().next() - 1).then((at) => at < to ? at : 0),
+    bytes: () => store().bytes(),
     // A channel that retention keeps below its `max_bytes` may always be close to them.
     room: ({ retentionBytes: kept = Infinity }) =>
-      kept < maxBytes ? undefined : { size: maxBytes, free: maxBytes - store.bytes() },
+      kept < maxBytes ? undefined : { size: maxBytes, free: maxBytes - store().bytes() },
   };
+}
+
+function* ofBuffers(
+  { name: bridge, rules }: BridgeConfiguration,
+  provider: Provider,
+): Iterable<LimitedData> {
+  const buffers = Map.groupBy(rules.flatMap(({ keep }) => keep ?? []), ({ store }) => store);
+  for (const [name, sharing] of buffers) {
+    yield {
+      ...ofLog({ name, ...bufferLimits(sharing) }, provider),
+      subject: subjectOf("buffer", name),
+      things: () => `unsent messages of bridge ${bridge}`,
+      unopened: { channel: name, kind: "append" },
+    };
+  }
 }
 
 function ofValues(

@@ -67,7 +67,8 @@ export class RetentionChanges {
     const isOn = next.storage.delayDeletions;
     const byProvider = Map.groupBy(limitedDataOf(next, this.broker.providers), (it) => it.provider);
     const changes: LimitsChange[] = [];
-    for (const all of byProvider.values()) {
+    for (const [provider, all] of byProvider) {
+      if (isOn) await provider.addStores(all.flatMap(({ unopened }) => unopened ?? []));
       let searched: Promise<number> | undefined;
       const ranUntil = () => searched ??= this.#lastStored(all, next);
       for (const data of all) {
@@ -83,6 +84,12 @@ export class RetentionChanges {
     }
     return () => {
       for (const change of changes) this.#apply(change);
+      // The buffer of a bridge that a reload removes is no longer trimmed.
+      const subjects = new Set([...byProvider.values()].flat().map(({ subject }) => subject));
+      for (const subject of new Set(this.#wanted.keys()).difference(subjects)) {
+        this.#wanted.delete(subject);
+        this.broker.deletions.cancel(subject);
+      }
       for (const [provider, stored] of this.#stored) {
         stored.markFormer(new Set(byProvider.get(provider)?.map(({ subject }) => subject)));
         stored.isKnown = true;
