@@ -305,7 +305,10 @@ export class Broker {
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
     await this.#restoreHolds();
     await this.withdrawals.review();
-    await restoration.settle();
+    await restoration.settle(this.deletions.isOn);
+    if (this.deletions.isOn) {
+      await this.sessions.refused.delay(this.deletions, this.#sessionProvider);
+    }
     const now = this.context.clock.wall();
     const held = (clientId: string) => this.sessions.get(clientId) !== undefined;
     const maxExpiry = this.sessions.grantedExpiry(Infinity);

@@ -10,15 +10,14 @@ import { type Provider, RETAINED, StorageFailure } from "../../storage/contract.
 import { CLAIMED_RETAINED } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { retainedText, storeRows } from "../../storage/notes/rows.ts";
-import { NoteStore } from "../../storage/notes/store.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import { logDropped, settleClaims } from "../publishing/retained_moves.ts";
 import type { Routes } from "../routes.ts";
 import { type DelayedDeletions, DELETION_DELAY_MS } from "./delayed_deletions.ts";
+import { StoredWaits } from "./stored_waits.ts";
 
-const NOTE_TOPIC = "claimed";
 const TOPICS_AT_ONCE = 256;
 const ENTRY_BYTES = 96;
 
@@ -40,7 +39,7 @@ class RetainedClaim {
 export class ClaimedRetained {
   readonly #claims = new Map<Destination, RetainedClaim>();
   #waits: Map<string, ClaimWait> | undefined;
-  #stored = "{}";
+  readonly #note: StoredWaits<ClaimWait>;
   /** Each collects the newer publishes for one search of the retained store. */
   readonly #watches = new Set<Set<string>>();
   readonly #turn = new Serial();
@@ -51,7 +50,9 @@ export class ClaimedRetained {
     private readonly routes: Routes,
     private readonly provider: Provider,
     private readonly deletions: DelayedDeletions,
-  ) {}
+  ) {
+    this.#note = new StoredWaits(provider, CLAIMED_RETAINED, "claimed", context.clock, deletions);
+  }
 
   /** Returns true if no reader may get the message that the retained store has for this topic. */
   hides(topic: string): boolean {
@@ -105,7 +106,7 @@ export class ClaimedRetained {
       for (const each of outdated) published.add(each);
     }
     if (!deletions.isOn) return await settleClaims(context, routes, store, published);
-    this.#waits ??= await this.#load();
+    this.#waits ??= await this.#note.load();
     const search = (keepsCopied: boolean) =>
       settleClaims(context, routes, store, published, (channel, found, isCopied) => {
         // A channel with a narrower filter may have taken the topic from another.
@@ -209,26 +210,8 @@ export class ClaimedRetained {
     this.#uncount = undefined;
   }
 
-  /** Without the note, each wait begins again. */
-  async #load(): Promise<Map<string, ClaimWait>> {
-    const note = await NoteStore.open(this.provider, CLAIMED_RETAINED)
-      .then((notes) => notes.read(NOTE_TOPIC)).catch((error) => this.#failed(error)) ?? {};
-    this.#stored = JSON.stringify(note);
-    return new Map(Object.entries(note));
-  }
-
-  /** A failure is logged, and the next checkpoint tries again. */
-  async #store(): Promise<void> {
-    const text = JSON.stringify(Object.fromEntries(this.#waits!));
-    if (text === this.#stored) return;
-    this.#stored = text;
-    try {
-      const notes = await NoteStore.open(this.provider, CLAIMED_RETAINED);
-      await notes.writeWithReserve(NOTE_TOPIC, JSON.parse(text), this.context.clock.wall());
-    } catch (error) {
-      this.#stored = "";
-      this.#failed(error);
-    }
+  #store(): Promise<void> {
+    return this.#note.store(this.#waits!);
   }
 
   #failed(error: unknown): void {

@@ -162,7 +162,6 @@ export const BROKER_COUNTERS = {
 
 export type ShareDropCause = LabelOf<typeof BROKER_COUNTERS.sharesDropped>;
 
-export type SessionDropCause = LabelOf<typeof BROKER_COUNTERS.sessionsDropped>;
 
 export type CountersCopy = CopyOf<typeof BROKER_COUNTERS>;
 

@@ -7,7 +7,6 @@ import { isPayloadPart } from "../../storage/logs/shared_payload.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { RestoredHandover } from "../channels/groups/handovers.ts";
 import type { Context } from "../context.ts";
-import type { SessionDropCause } from "../diagnostics/counters.ts";
 import { channelLabels } from "../session/delivery.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LOG_ENTRY_BYTES } from "../session/log_rows.ts";
@@ -269,8 +268,8 @@ export class Restoration {
 
   // --------------------------------------------------------------------------------------- settling
 
-  async settle(): Promise<void> {
-    const { disconnects } = this.sessions;
+  async settle(keepsRefused: boolean): Promise<void> {
+    const { disconnects, refused } = this.sessions;
     const now = this.context.clock.wall();
     let checked = 0;
     for (const session of this.#sessions.keys()) {
@@ -284,10 +283,13 @@ export class Restoration {
       if (cut) this.#cut.push([session.will.armed!, session]);
       // A non-durable session is kept for as long as its Will is waiting.
       if (cut && !session.durable) continue;
-      const cause = this.#endCause(session, leftMs);
-      if (cause !== undefined) {
-        this.context.counters.sessionsDropped.add(cause);
+      if (leftMs <= 0) {
+        this.context.counters.sessionsDropped.add("expired_while_stopped");
         await this.sessions.teardown.end(session, "start");
+        continue;
+      }
+      if (refused.add(session) && !keepsRefused) {
+        await refused.end(session, "start");
         continue;
       }
       this.context.counters.sessionsRestored++;
@@ -322,21 +324,6 @@ export class Restoration {
       if (session.durable) disconnects.waitWill(session, waitMs(cut));
       else disconnects.armExpiry(session, waitMs(cut));
     }
-  }
-
-  #endCause(session: Session, leftMs: number): SessionDropCause | undefined {
-    if (leftMs <= 0) return "expired_while_stopped";
-    for (const subscription of session.subscriptions.values()) {
-      const refusal = this.deps.subscriptions.refusalNow(session, subscription);
-      if (refusal === undefined) continue;
-      this.context.log.warn("ended a session that holds a subscription refused now", {
-        client: session.clientId,
-        filter: subscription.filter,
-        reason: refusal.reason,
-      });
-      return "subscription_refused";
-    }
-    return undefined;
   }
 
   async #endGroups(): Promise<void> {

@@ -10,6 +10,7 @@ import {
 } from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import { ConnectOrder, type Owned, type WaitingConnect } from "./connect_order.ts";
+import { RefusedSessions } from "../deletions/refused_sessions.ts";
 import type { Context } from "../context.ts";
 import { type DisconnectCause, Disconnects } from "./disconnects.ts";
 import { SessionTeardown } from "./teardown.ts";
@@ -47,7 +48,7 @@ import { resume } from "../session/sending.ts";
  *
  * An existing session is resumed. It is replaced by a new session instead if:
  * - the CONNECT asks for a clean start,
- * - the session has expired, or
+ * - the session has expired, or has a subscription that is refused now, or
  * - retention has deleted messages that the session had not read, and `resume_at_floor` is off.
  *
  * A session belongs to the user who authenticated for it. Other users are refused with 0x85 (Client
@@ -79,6 +80,7 @@ export class Sessions {
   readonly teardown: SessionTeardown;
   readonly disconnects: Disconnects;
   readonly unstored: UnstoredSessions;
+  readonly refused: RefusedSessions;
   readonly positions: SessionPositions;
   readonly #lateWrites: LateWrites;
   readonly #order = new ConnectOrder();
@@ -92,6 +94,7 @@ export class Sessions {
     this.#lateWrites = new LateWrites(context, store, this.registry);
     this.positions = new SessionPositions(context, this.registry, deps);
     this.teardown = new SessionTeardown(context, store, this.registry, deps);
+    this.refused = new RefusedSessions(context, this, deps.subscriptions);
     const { pendingCleanup } = this.teardown;
     this.unstored = new UnstoredSessions(context, store, this.registry, deps, pendingCleanup);
     this.disconnects = new Disconnects(
@@ -245,6 +248,10 @@ export class Sessions {
     if (this.disconnects.stopping) return STOPPING;
     const { clientId } = request;
     let held = this.registry.get(clientId);
+    if (held !== undefined && this.refused.has(held)) {
+      await this.refused.end(held);
+      held = this.registry.get(clientId);
+    }
     if (held !== undefined && this.disconnects.hasExpired(held)) {
       await this.teardown.end(held);
       held = undefined;

@@ -168,6 +168,14 @@ export const CLAIMED_RETAINED = noteKind({
   effect: "retained messages that wait for their deletion wait for a whole day again",
 });
 
+/** The time of running in ms until the sessions with a refused subscription end, by the reason. */
+export const REFUSED_SESSIONS = noteKind({
+  store: APPLIED_LIMITS.store,
+  topics: /^sessions$/,
+  shape: mapOf(count),
+  effect: "sessions that wait for their deletion wait for a whole day again",
+});
+
 /** The ranges of the dead letters that an operator has retried, purged or erased. */
 export const CLOSED_DEAD_LETTERS = noteKind({
   store: OPERATIONS_NOTES,

@@ -7,11 +7,11 @@ import {
   publishedTwice,
   subscribed,
   takenAll,
-} from "../support/clients.ts";
-import { type House, overBoth, text } from "../support/house.ts";
-import { command } from "../support/same_thread.ts";
-import { DAY, HOUR, InProcessServer } from "../support/server.ts";
-import { until } from "../support/wait.ts";
+} from "../../support/clients.ts";
+import { type House, overBoth, text } from "../../support/house.ts";
+import { command } from "../../support/same_thread.ts";
+import { DAY, HOUR, InProcessServer } from "../../support/server.ts";
+import { until } from "../../support/wait.ts";
 
 const SITE = { defaults: 2027, snapshots: true } as const;
 const RETAIN = { retain: true };
