@@ -28,6 +28,7 @@ const OWN_STORES = [
   "$saguin/rollups",
   "$saguin/imports",
   IMPORTED_LINE_NOTES,
+  "$saguin/limits",
   "$saguin/undated",
   "$saguin/undated-deletions",
   DELETED_TIMES.store,
