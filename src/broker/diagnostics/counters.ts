@@ -162,7 +162,6 @@ export const BROKER_COUNTERS = {
 
 export type ShareDropCause = LabelOf<typeof BROKER_COUNTERS.sharesDropped>;
 
-
 export type CountersCopy = CopyOf<typeof BROKER_COUNTERS>;
 
 export class Counters extends countersOf(BROKER_COUNTERS) {

@@ -171,6 +171,10 @@ export const SAMPLES: readonly Sample[] = [
       wait: { wanted: { retentionPeriodMs: 1000, retentionBytes: 4096 }, leftMs: 500 },
     },
   }),
+  samples(broker.CLAIMED_RETAINED, "claimed", {
+    log: { filters: "log/#", messages: 2, newest: 7, leftMs: 500 },
+  }),
+  samples(broker.REFUSED_SESSIONS, "sessions", { "the filter lies inside queue jobs": 500 }),
   samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }, {
     marks: "5c2e91aa",
     end: 2,
