@@ -2,7 +2,7 @@
 import type { Broker } from "../../broker/broker.ts";
 import type { LimitName } from "../../broker/deletions/applied_limits.ts";
 import { datedFrom, toMilliseconds } from "../../platform/time/clock.ts";
-import type { LimitedData, StoredSpan } from "./limited_data.ts";
+import type { LimitedData, SearchedTimes } from "./limited_data.ts";
 import { namesOf, narrowed } from "./limits.ts";
 
 /** Retention runs ten times in a period, so data outlasts its limits by this much. */
@@ -44,7 +44,7 @@ export class LossForecast {
     return this.#where(data, narrowed(data.wanted, {}), async (name) => {
       const most = Math.ceil(OVERSHOOT * data.wanted[name]!);
       if (name === "retentionBytes") return data.bytes!() > most;
-      const expiredAt = (at: number): StoredSpan => ({ from, to: at - most - SLACK_MS });
+      const expiredAt = (at: number): SearchedTimes => ({ from, to: at - most - SLACK_MS });
       // The first read spares most starts the search for that time.
       return await data.has(expiredAt(toMilliseconds(wall)), name) &&
         await data.has(expiredAt(await ranUntil()), name);

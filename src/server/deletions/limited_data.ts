@@ -29,7 +29,7 @@ import { CERTIFICATES } from "../../topics/filter.ts";
 const END_OF_TIME = 9e12;
 
 /** In Unix milliseconds, without `to` itself. */
-export interface StoredSpan {
+export interface SearchedTimes {
   readonly from?: number;
   readonly to?: number;
 }
@@ -45,7 +45,7 @@ export interface LimitedData {
   /** Names what a limit deletes, such as "records of channel events". */
   things(limit: LimitName): string;
   /** Returns true if something that this period deletes has its time in the span. */
-  has(span: StoredSpan, limit: LimitName): Promise<boolean>;
+  has(span: SearchedTimes, limit: LimitName): Promise<boolean>;
   /** Returns the latest time before `to` at which something was stored, or 0. */
   newest?(to: number): Promise<number>;
   bytes?(): number;
@@ -199,7 +199,10 @@ function ofRollup(
   };
 }
 
-async function hasRows(provider: Provider, where: StoredSpan & Pick<IngestScan, "table" | "time">) {
+async function hasRows(
+  provider: Provider,
+  where: SearchedTimes & Pick<IngestScan, "table" | "time">,
+) {
   const scan = { ...where, among: new Map(), conditions: [], columns: [], background: true };
   for await (const rows of provider.ingest().scan(scan)) if (rows.length > 0) return true;
   return false;
