@@ -1,9 +1,13 @@
 import type { PeerAddress } from "../config/values/peer.ts";
 
+/** How long a bridge stays with a read-only peer after it has found no other. The time doubles. */
+const STAY_MS = { least: 15_000, most: 300_000 };
+
 /** The addresses of a bridge's peer, which are tried in turn. */
 export class PeerAddresses {
   #at = 0;
   readonly #reasons = new Map<string, string>();
+  readonly #stays = new Map<number, { readonly until: number; readonly ms: number }>();
 
   constructor(private readonly all: readonly PeerAddress[]) {}
 
@@ -21,6 +25,18 @@ export class PeerAddresses {
     if (this.all.length === 1) return reason;
     this.#reasons.set(this.current.text, reason);
     return [...this.#reasons].map(([address, why]) => `${address}: ${why}`).join("; ");
+  }
+
+  /**
+   * Returns true if the bridge should leave the current peer, whose disk is read-only, for another.
+   * That peer still delivers what needs no storage, so it is better than none.
+   */
+  leavesReadOnly(now: number): boolean {
+    const { until = -Infinity, ms: last = 0 } = this.#stays.get(this.#at) ?? {};
+    if (this.all.length === 1 || now < until) return false;
+    const ms = now - until > STAY_MS.most ? STAY_MS.least : Math.min(2 * last, STAY_MS.most);
+    this.#stays.set(this.#at, { until: now + ms, ms });
+    return true;
   }
 
   /** Goes to the next address. Returns false if that begins a new round. */

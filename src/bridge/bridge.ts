@@ -1,6 +1,7 @@
 import type { Timer } from "../platform/time/timers.ts";
 import { COMPARISON_TOPIC } from "../broker/peers/comparison.ts";
 import { PROGRESS_TOPIC } from "../broker/peers/progress_format.ts";
+import { Reason } from "../broker/refusals/reason.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -15,7 +16,7 @@ import {
   PeerConnection,
   type Terms,
 } from "./client/connection.ts";
-import type { Incoming, PeerAcknowledgement } from "./client/server_packets.ts";
+import { type Incoming, type PeerAcknowledgement, refusalText } from "./client/server_packets.ts";
 import { Healer } from "./heal/healer.ts";
 import { HealthReporter } from "./health.ts";
 import { Inbox } from "./inbound/inbox.ts";
@@ -34,6 +35,8 @@ const STEADY_MS = 10_000;
 const MOST_REASONS = 8;
 /** The pauses before `online` is sent again to a peer that could not store it. */
 const ANNOUNCE_AGAIN_MS = { first: 2_000, longest: 60_000 };
+/** A saguin has one code for all failed writes, so only SQLite's words tell a bad disk from a bad row. */
+const READ_ONLY = /^storage .*: (disk I\/O error|attempt to write a readonly database)$/;
 
 /**
  * One configured bridge: an MQTT client connection to another broker. The bridge reconnects with a
@@ -211,7 +214,16 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   answered(answer: PeerAcknowledgement): void {
     if (answer.type === PacketType.Pubrel) this.inbox.release(answer.packetId);
     else if (answer.type >= PacketType.Suback) this.subscriptions.answered(answer);
-    else this.outbox.answered(answer);
+    else if (this.#leavesAfter(answer)) {
+      const reason = `the peer cannot write to its disk: ${refusalText(answer)}`;
+      this.#connection!.end({ reason, kind: "read_only" });
+    } else this.outbox.answered(answer);
+  }
+
+  #leavesAfter({ code, properties }: PeerAcknowledgement): boolean {
+    return code === Reason.ImplementationSpecificError &&
+      READ_ONLY.test(properties.reasonString ?? "") &&
+      this.deps.addresses.leavesReadOnly(this.deps.context.clock.monotonic());
   }
 
   read(): Promise<void> | undefined {

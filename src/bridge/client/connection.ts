@@ -44,9 +44,9 @@ export interface ConnectionLoss {
    * `version` means that the peer does not support this MQTT version. `properties` means that the
    * peer may have refused the CONNECT because of its User Properties. `unanswered` means that the
    * peer answers pings, but not a publish. `resend` means that the bridge reconnects in order to
-   * send messages again.
+   * send messages again. `read_only` means that it leaves a peer that cannot store them.
    */
-  readonly kind?: "version" | "properties" | "unanswered" | "resend";
+  readonly kind?: "version" | "properties" | "unanswered" | "resend" | "read_only";
 }
 
 export interface ConnectionEvents {

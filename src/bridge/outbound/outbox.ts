@@ -209,7 +209,8 @@ export class BridgeOutbox {
     this.#order?.stop();
     for (const flight of this.#early) this.#rewind(flight);
     const [oldest] = this.#flights.values();
-    if (oldest === undefined || oldest.received || kind === "resend") return false;
+    if (kind === "resend" || kind === "read_only") return false;
+    if (oldest === undefined || oldest.received) return false;
     if (kind === "unanswered") {
       if (this.#order !== undefined) this.#noteSkip(oldest);
       if (this.#strike(oldest) < STRIKES && oldest.parcel.heldFor === undefined) return false;

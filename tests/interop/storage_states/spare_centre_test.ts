@@ -1,0 +1,37 @@
+/** A gateway with two addresses, whose first centre has a read-only disk. */
+import assert from "node:assert/strict";
+import { PeerAddresses } from "../../../src/bridge/addresses.ts";
+import { BridgeSite, CHANNELS, rule, to } from "../../bridge/sites.ts";
+import { published, subscribed, takenAll } from "../../support/clients.ts";
+import { text } from "../../support/house.ts";
+import { WireClient } from "../../support/wire.ts";
+import { WornCard } from "../../support/worn_card.ts";
+
+Deno.test("a gateway leaves a read-only centre, and its spare gets every reading", async () => {
+  using card = new WornCard();
+  const centre = { channels: CHANNELS, defaults: 2027 } as const;
+  await using first = await BridgeSite.start({ ...centre, command: card.command });
+  await using spare = await BridgeSite.start(centre);
+  const peer = [first, spare].map(({ port }) => `tcp://127.0.0.1:${port}`);
+  const bridges = { up: to(first, [rule("out", "log/#")], { peer }) };
+  await using gateway = await BridgeSite.start({ channels: CHANNELS, bridges });
+  await gateway.bridge();
+  card.turn("read-only");
+  await gateway.crash();
+  using meter = await WireClient.connected(gateway.port);
+  const readings = ["1", "2", "3"];
+  for (const reading of readings) await published(meter, "log/a", reading);
+  using reader = await WireClient.connected(spare.port);
+  await subscribed(reader, "log/#");
+  assert.deepEqual((await takenAll(reader, 3)).map(text), readings);
+  await gateway.said(/the peer cannot write to its disk/);
+});
+
+Deno.test("a gateway that finds no spare looks ever more rarely, and one without a spare stays", () => {
+  const leaves = (...names: string[]) => {
+    const addresses = new PeerAddresses(names.map((text) => ({ text })));
+    return [...Array(1_100).keys()].filter((second) => addresses.leavesReadOnly(second * 1_000));
+  };
+  assert.deepEqual(leaves("one", "two"), [0, 15, 45, 105, 225, 465, 765, 1_065]);
+  assert.deepEqual(leaves("one"), []);
+});
