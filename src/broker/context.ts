@@ -19,6 +19,8 @@ export interface Context {
   readonly refusesControlCharacters?: boolean;
   /** MQTT 5 clients get no DISCONNECT at a stop, because some never reconnect after one. */
   readonly stopsSilently?: boolean;
+  /** A publish that finds storage unavailable gets no answer, if its client would send it again. */
+  readonly withholdsAnswers?: boolean;
   /**
    * This and the next two are the keys of `broker.session`. Each is undefined if it is off by
    * default, and false only if the user switched it off, who then needs no hint in the log.

@@ -1,6 +1,7 @@
 import type { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import type { PublishCallback } from "../broker/publishing/publish.ts";
-import type { Refusal } from "../broker/refusals/reason.ts";
+import type { UnansweredPublishes } from "../broker/publishing/unanswered.ts";
+import type { FailedWrite, Refusal } from "../broker/refusals/reason.ts";
 
 export type AnswerKind = 0 | 1 | 2;
 
@@ -34,6 +35,9 @@ export class OrderedAnswers implements PublishCallback {
   user = "";
   address = "";
   pace: PublisherPace | undefined;
+  withheld: UnansweredPublishes | undefined;
+  /** Set if a publish that finds storage unavailable gets no answer. It hears of that at once. */
+  withholder: { withhold(write: FailedWrite, bytes: number): void } | undefined;
 
   /**
    * @param write encodes the reply to one publish. It is called synchronously, as soon as that
@@ -78,6 +82,9 @@ export class OrderedAnswers implements PublishCallback {
   answered(token: number, refusal: Refusal | undefined): void {
     const mask = this.#kinds.length - 1;
     this.#outcomes[token & mask] = refusal;
+    if (refusal?.unavailable !== undefined && this.#kinds[token & mask] > 0) {
+      this.withholder?.withhold(refusal.unavailable, this.#sizes[token & mask]);
+    }
     if (token !== this.#head) return;
     while (this.#head < this.#next) {
       const slot = this.#head & mask;

@@ -53,6 +53,9 @@ const NO_CONNACK_FITS: Refusal = {
 
 const LOST: DisconnectCause = { kind: "lost" };
 
+/** The client is alive, so its Will is discarded and none of its jobs is blamed. */
+const FOR_RESEND: DisconnectCause = { kind: "clean", expiry: undefined, will: false };
+
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 
 /**
@@ -268,6 +271,10 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       packet.bridge === true,
     );
     this.#answers.user = login.user;
+    // The bridge of a saguin understands the codes, and tries again by itself.
+    const resends = this.level === 5 && !request.saguin &&
+      (claim.expiry > 0 || !request.cleanStart);
+    if (resends && this.#broker.context.withholdsAnswers) this.#answers.withholder = this.#requests;
     this.#state = "connected";
     this.keepAlive.start(login.keepAlive);
     this.#broker.context.log.info("a client connected", {
@@ -477,6 +484,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     this.#state = "closed";
     this.arrival.closing();
     this.keepAlive.stop();
+    this.#answers.withheld?.stopWaiting();
     const session = this.#session;
     if (session !== undefined) {
       this.#broker.presence?.disconnected(this, "tcp_closed");
@@ -568,6 +576,22 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     if (closeReason.code !== Reason.ServerShuttingDown || !this.#broker.context.stopsSilently) {
       this.output.packets.disconnect(closeReason.code, { reasonString: closeReason.reason });
     }
+    this.#closeAfterOutput();
+  }
+
+  /** MQTT resends only on a new connection, and some clients make none after a DISCONNECT. */
+  closeForResend(): void {
+    if (this.#disconnectCause === LOST) this.#disconnectCause = FOR_RESEND;
+    this.#broker.presence?.disconnected(this, "internal_error", "storage works again");
+    this.#state = "closing";
+    this.arrival.closing();
+    this.#broker.context.log.info("closed a connection so that its client sends again", {
+      client: this.name,
+    });
+    this.#closeAfterOutput();
+  }
+
+  #closeAfterOutput(): void {
     this.pacing.end();
     if (this.#session !== undefined) {
       const session = this.#session;

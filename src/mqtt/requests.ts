@@ -2,7 +2,7 @@ import { LONGEST_DEBT_MS, type OverRate, type PublishRates } from "../auth/publi
 import { retainedAhead } from "../broker/broadcast/retained.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
 import type { ClientLink } from "../broker/session/link.ts";
-import { NO_ANSWER, Reason, type Refusal } from "../broker/refusals/reason.ts";
+import { type FailedWrite, NO_ANSWER, Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal, refusedPublish, slowedPublisher } from "../broker/refusals/refusing.ts";
 import { DROPPED } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -27,6 +27,7 @@ import { openUnsubscribe, Unsubscribes } from "./unsubscribes.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
+import { UnansweredPublishes } from "../broker/publishing/unanswered.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 import {
   cleanupBeforePublish,
@@ -58,6 +59,7 @@ export interface Requester extends ClientLink {
   readonly dialect: Dialect;
   readonly input: Pick<PacketInput, "release" | "afterPause" | "following">;
   readonly output: OutputQueue;
+  closeForResend(): void;
 }
 
 /**
@@ -85,6 +87,8 @@ export class Requests {
   /** How long retained messages may already have delayed the packets that are still unread. */
   #heldMs = 0;
   #unsubscribes: Unsubscribes | undefined;
+  /** The packet identifiers of the PUBREL packets that wait for storage to recover, in order. */
+  #waitingReleases: Set<number> | undefined;
 
   constructor(
     private readonly broker: MqttCore,
@@ -170,7 +174,7 @@ export class Requests {
       }
     }
     const exceeds = qos === 2 && this.#beyondReceiveMaximum(packetId);
-    if (exceeds && this.link.level === 5) {
+    if (exceeds && this.link.level === 5 && this.answers.withheld === undefined) {
       pacing.busy = this.#endBeyondReceiveMaximum(request);
       return false;
     }
@@ -296,12 +300,13 @@ export class Requests {
       this.broker.exactlyOnce.receiveMaximum;
   }
 
-  async #endBeyondReceiveMaximum({ topic }: PublishPacket): Promise<void> {
+  async #endBeyondReceiveMaximum(request: PublishPacket): Promise<void> {
     await this.pacing.allAnswered();
+    if (this.answers.withheld !== undefined && this.link.open) return void this.#publish(request);
     const { context, exactlyOnce } = this.broker;
     const { clientId, user } = this.session;
     const refusal = { ...exactlyOnce.tooMany, code: Reason.ReceiveMaximumExceeded };
-    refusedPublish(context, { clientId, user, topic }, refusal);
+    refusedPublish(context, { clientId, user, topic: request.topic }, refusal);
     this.link.end(refusal);
   }
 
@@ -339,6 +344,7 @@ export class Requests {
       else packets.pubrec(packetId);
     } else {
       if (kind === 2) this.#unreleased?.delete(packetId);
+      if (refusal.unavailable !== undefined && this.answers.withholder !== undefined) return;
       const explanation = { reasonString: refusal.reason };
       if (kind === 1) packets.puback(packetId, refusal.code, explanation);
       else packets.pubrec(packetId, refusal.code, explanation);
@@ -350,6 +356,10 @@ export class Requests {
   release({ packetId }: AcknowledgementPacket): boolean {
     const { pacing } = this;
     this.#unreleased?.delete(packetId);
+    if (this.#waitingReleases !== undefined) {
+      this.#waitingReleases.add(packetId);
+      return true;
+    }
     pacing.releases();
     void this.#release(packetId).finally(() => pacing.released());
     return !pacing.full;
@@ -364,7 +374,7 @@ export class Requests {
       if (retained !== undefined) await retained;
       // Send no PUBCOMP if another connection has taken over the session.
       if (!link.open || session.link !== link) return;
-      if ("refusal" in outcome) return link.end(outcome.refusal);
+      if ("refusal" in outcome) return this.#releaseFailed(packetId, outcome.refusal);
       this.link.output.packets.pubcomp(packetId, outcome.code);
       this.link.output.schedule();
     } catch (error) {
@@ -374,6 +384,42 @@ export class Requests {
       });
       link.end(INTERNAL_ERROR);
     }
+  }
+
+  #releaseFailed(packetId: number, refusal: Refusal): void {
+    const { unavailable } = refusal;
+    if (!unavailable || !this.answers.withholder) return this.link.end(refusal);
+    (this.#waitingReleases ??= new Set()).add(packetId);
+    this.broker.exactlyOnce.keepHolds(this.session);
+    this.withhold(unavailable, 0);
+  }
+
+  /** Notes that a packet gets no answer, so that the connection is closed when storage has recovered. */
+  withhold(write: FailedWrite, bytes: number): void {
+    const { answers, broker: { context, publisher } } = this;
+    if (!this.link.open) return;
+    if (answers.withheld === undefined) {
+      answers.withheld = new UnansweredPublishes(publisher.probesOf, () => void this.#recover());
+      context.log.warn("a client's publishes get no answer until storage works again", {
+        client: this.session.clientId,
+        provider: write.provider.name,
+        error: write.failure.message,
+      });
+    }
+    answers.withheld.add(write, bytes);
+  }
+
+  /** Releases come first, because a session that ends with its connection would lose its holds. */
+  async #recover(): Promise<void> {
+    const { answers: { withheld }, link } = this;
+    withheld!.stopWaiting();
+    if (!link.open) return;
+    const packetIds = [...this.#waitingReleases ?? []];
+    this.#waitingReleases = undefined;
+    await Promise.all(packetIds.map((packetId) => this.#release(packetId)));
+    if (!link.open) return;
+    if (this.#waitingReleases === undefined) link.closeForResend();
+    else withheld!.waitAgain();
   }
 
   // ---------------------------------------------------------------------- subscribe and unsubscribe

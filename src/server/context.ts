@@ -56,6 +56,7 @@ export function coreContext({ limits, session, mqtt }: Configuration, outside: O
     subscriberLosses: new SubscriberLosses(clock),
     refusesControlCharacters: mqtt.controlCharacters === "refuse",
     stopsSilently: !mqtt.announceStop,
+    withholdsAnswers: mqtt.waitForStorage,
     replayAddedFilters: session.replayAddedFilters,
     skipPerFilter: session.skipPerFilter,
     resumeAtFloor: session.resumeAtFloor,

@@ -124,7 +124,7 @@ export class CertificateWrites {
     const { publisher } = this;
     // A certificate from before a limit was lowered can still be deleted.
     const ofTopic = payload.length > 0 && publisher.destinations.routes.topicRefusal(topic);
-    return ofTopic || publisher.leaseRefusal();
+    return ofTopic || publisher.leaseRefusal(topic);
   }
 
   #write(turns: TopicTurns, turn: number, message: Message, joint: JointWrite | undefined): void {

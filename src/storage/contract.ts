@@ -170,6 +170,12 @@ export interface Provider {
   flush?(): Promise<void>;
   readonly flushes?: Flushes | undefined;
   /**
+   * Tests whether a publish of this size could be stored. It leaves nothing behind, and evicts nothing.
+   * A memory provider does not have this method.
+   * @throws StorageFailure
+   */
+  probe?(bytes: number): Promise<void>;
+  /**
    * False while too many publishes wait to be written. The broker then stops reading from the
    * connections that publish to this provider.
    */

@@ -42,6 +42,7 @@ Deno.test("the least configuration has every default of the table", () => {
       controlCharacters: "allow",
       singleIdentifierFor: undefined,
       announceStop: true,
+      waitForStorage: false,
       sysIntervalMs: undefined,
     },
     storage: {

@@ -85,6 +85,7 @@ export class Faults {
         this.#wrap(sessions as unknown as Wrapped, method, `sessions.${ALIKE[method] ?? method}`);
       }
     }
+    if (provider.probe) this.#wrap(provider as unknown as Wrapped, "probe", "probe");
     const submit = provider.submit.bind(provider);
     provider.submit = (entry: PublishEntry) => {
       const place = entry.rows[0]?.kind === "release" ? "release" : "submit";

@@ -1,4 +1,4 @@
-/** A card whose flushes stall, or which turns read-only, under a running executable. */
+/** A card whose flushes stall, or which turns full or read-only, under a running executable. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { executable, temporaryPlace } from "./broker_process.ts";
@@ -22,7 +22,7 @@ export class WornCard {
   }
 
   /** Returns the function that ends the state. */
-  turn(state: "stalled" | "read-only"): () => void {
+  turn(state: "stalled" | "full" | "read-only"): () => void {
     Deno.writeTextFileSync(`${this.#folder}/${state}`, "");
     return () => Deno.removeSync(`${this.#folder}/${state}`);
   }

@@ -19,6 +19,7 @@ import {
   type Accepted,
   type Backpressure,
   type Destinations,
+  homesOf,
   NO_BACKPRESSURE,
   type PublishCallback,
   type PublishRequest,
@@ -121,10 +122,19 @@ export class PeerPublisher extends Publisher {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
           if (arrival.id === undefined) joint?.lacksReceipts();
-          const { user, address, silentAtQos0, waitsForRoom } = callback;
+          const { user, address, silentAtQos0, waitsForRoom, withheld } = callback;
           const answered = (_: number, why: Refusal | undefined) => answer(why);
           const markIn = arrival.record?.markIn;
-          const answering = { user, address, silentAtQos0, waitsForRoom, joint, markIn, answered };
+          const answering = {
+            user,
+            address,
+            silentAtQos0,
+            waitsForRoom,
+            withheld,
+            joint,
+            markIn,
+            answered,
+          };
           if (newer === undefined) {
             if (arrival.isReplaced) this.toTables(relayed, clientId, answering, 0, rules);
             else backpressure = super.publish(relayed, clientId, answering, 0, rules);
@@ -202,10 +212,11 @@ export class PeerPublisher extends Publisher {
     callback: PublishCallback,
     token: number,
     failure: StorageFailure,
+    home: Provider,
     passedOn?: boolean,
   ): void {
     if (failure === NOT_TRIED) callback.answered(token, OUT_OF_TURN);
-    else super.failed(topic, clientId, callback, token, failure, passedOn);
+    else super.failed(topic, clientId, callback, token, failure, home, passedOn);
   }
 
   /** Returns this broker's newer update of the topic, if the bridge has not yet acknowledged it. */
@@ -331,7 +342,7 @@ export class PeerPublisher extends Publisher {
         return callback.answered(token, undefined);
       }
       copies.refused(false);
-      this.failed(request.topic, clientId, callback, token, failure);
+      this.failed(request.topic, clientId, callback, token, failure, copies.provider);
     };
     const bytes = all.reduce((sum, each) => sum + each.bytes, 0);
     request.arrival?.resendable?.goesTo([copies.provider], true);
@@ -339,12 +350,6 @@ export class PeerPublisher extends Publisher {
     const joint = request.arrival?.isReplaced ? callback.joint : undefined;
     if (!joint?.takes(copies.provider, entry)) copies.provider.submit(entry);
   }
-}
-
-/** Returns the providers of a message's channel and of the copies that it cannot do without. */
-function homesOf({ channel, copies }: Accepted): Provider[] {
-  const needed = copies.filter(({ rows, unstored }) => rows.length > 0 && unstored === undefined);
-  return [...needed, ...channel ? [channel] : []].map(({ provider }) => provider);
 }
 
 function arrivalIn(request: RelayedRequest): Arrival | undefined {

@@ -1,6 +1,11 @@
 import { type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import { type HoldStore, type Provider, StorageFailure } from "../../storage/contract.ts";
+import {
+  FlushFailed,
+  type HoldStore,
+  type Provider,
+  StorageFailure,
+} from "../../storage/contract.ts";
 import {
   type BorrowedMessage,
   type Message,
@@ -13,9 +18,10 @@ import {
   type PublishCallback,
   type Publisher,
   type PublishRequest,
-  storageRefusal,
+  writeRefusal,
 } from "./publish.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
+import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { Destination } from "../destination.ts";
@@ -112,6 +118,8 @@ class InboundExchanges {
    */
   releases: Promise<void> | undefined;
   unreadUntil = -Infinity;
+  /** The connection whose PUBREL packets wait for storage. No hold expires while it lasts. */
+  waitingLink: ClientLink | undefined;
 }
 
 /** Created on first use, because most sessions never publish at QoS 2. */
@@ -192,6 +200,11 @@ export class ExactlyOnce {
     if (exchanges !== undefined) exchanges.unreadUntil = this.context.clock.monotonic() + ms;
   }
 
+  /** Keeps the session's holds from expiring while its present connection lasts. */
+  keepHolds(session: Session): void {
+    exchangesOf(session).waitingLink = session.link;
+  }
+
   hold(
     session: Session,
     request: PublishRequest & { readonly packetId: number },
@@ -202,9 +215,15 @@ export class ExactlyOnce {
     const { publisher } = this;
     const { clientId } = session;
     const { topic, packetId } = request;
+    const channel = channelOf(route);
+    const place = channel === undefined
+      ? this.logPlace
+      : { store: channel.store, provider: channel.provider, channel };
     const answer = (failure: StorageFailure | undefined) => {
+      // With a PUBREC, the message would be released before an unanswered one is sent again.
+      failure ??= callback.withheld?.failureIn(place.provider);
       if (failure === undefined) callback.answered(token, undefined);
-      else publisher.failed(topic, clientId, callback, token, failure);
+      else publisher.failed(topic, clientId, callback, token, failure, place.provider);
     };
     const exchanges = exchangesOf(session);
     const earlier = exchanges.held.get(packetId);
@@ -224,12 +243,14 @@ export class ExactlyOnce {
       return NO_BACKPRESSURE;
     }
     publisher.admitted(request, route, clientId, callback.user);
+    const earlierFailure = callback.withheld?.failureIn(place.provider);
+    if (earlierFailure !== undefined) {
+      publisher.hear(request, clientId, undefined);
+      answer(earlierFailure);
+      return NO_BACKPRESSURE;
+    }
     publisher.direct.waiting.storeBefore(clientId);
-    const channel = channelOf(route);
     const message = publisher.messageOf(request, channel, clientId);
-    const place = channel === undefined
-      ? this.logPlace
-      : { store: channel.store, provider: channel.provider, channel };
     const exchange = new Qos2Exchange(packetId, place, message);
     const hear = () => publisher.hear(request, clientId, undefined, exchange.message);
     let slow = publisher.copying.length === 0
@@ -242,6 +263,8 @@ export class ExactlyOnce {
       slow?.cancel();
       if (slow && failure) hear();
       answer(failure);
+      // The committed hold would be in the way of the publish that its client sends again.
+      if (failure instanceof FlushFailed && callback.withheld) this.#discard(session, exchange);
     });
     return { overloaded, fanOut: 0 };
   }
@@ -304,6 +327,10 @@ export class ExactlyOnce {
       if (exchanges === undefined) return;
       if (session.durable && this.policy.expiresAfterMs === undefined) {
         return void this.#takeMessage(exchange);
+      }
+      if (exchanges.waitingLink !== undefined) {
+        exchanges.unreadUntil = Math.max(exchanges.unreadUntil, clock.monotonic());
+        if (exchanges.waitingLink !== session.link) exchanges.waitingLink = undefined;
       }
       const leftMs = exchanges.unreadUntil + this.#waitMs - clock.monotonic();
       if (leftMs > 0) return this.#expireIn(session, exchange, leftMs);
@@ -406,12 +433,16 @@ export class ExactlyOnce {
       return released;
     }
     exchange.releasing = undefined;
-    const { code, reason, storageAway } = released.refusal;
+    const { code, reason, storageAway, unavailable } = released.refusal;
     // The client has done its part, so each PUBREL that meets an outage restarts the timeout.
     const leftMs = storageAway ? this.#waitMs : exchange.expiresAt - this.context.clock.monotonic();
     this.#expireIn(session, exchange, leftMs);
     return {
-      refusal: { code, reason: `the release could not be stored and stays held: ${reason}` },
+      refusal: {
+        code,
+        reason: `the release could not be stored and stays held: ${reason}`,
+        unavailable,
+      },
     };
   }
 
@@ -431,7 +462,7 @@ export class ExactlyOnce {
       if (message === undefined) await provider.flushes?.all();
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
-      return { refusal: storageRefusal(error) };
+      return { refusal: writeRefusal(error, provider, exchange.topic ?? "") };
     }
     if (message === undefined) return { code: Reason.PacketIdentifierNotFound };
     const row = { kind: "release" as const, store, clientId, packetId, offset: 0 };

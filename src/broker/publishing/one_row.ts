@@ -55,7 +55,8 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
     if (failure !== undefined) {
       const { topic, clientId } = row.message;
       const passedOn = passesUnstored(this.channel, row.message, this.callback, failure);
-      this.publisher.failed(topic, clientId, this.callback, this.token, failure, passedOn);
+      const home = this.channel.provider;
+      this.publisher.failed(topic, clientId, this.callback, this.token, failure, home, passedOn);
       if (passedOn) passOn(this.channel, row.message);
       return;
     }
@@ -115,7 +116,8 @@ export class LogRowPublication implements PublishEntry, Backpressure {
       publisher.stored(undefined, message, callback, token);
       this.#accepted = ownedMessage(message);
     } else {
-      publisher.failed(message.topic, message.clientId, callback, token, failure);
+      const home = publisher.homeOf(broadcastLog.store);
+      publisher.failed(message.topic, message.clientId, callback, token, failure, home);
       const { offset } = this.rows[0];
       if (offset > 0) broadcastLog.recorded(offset, message, []);
     }

@@ -58,7 +58,7 @@ export class OwnPublish {
   #submit(note: AttachedNote | undefined, callback: PublishCallback): void {
     const { publisher, request, request: { topic } } = this;
     const channel = publisher.destinations.routes.holder(topic);
-    const refusal = channel === undefined ? publisher.leaseRefusal() : undefined;
+    const refusal = channel === undefined ? publisher.leaseRefusal(topic) : undefined;
     if (refusal !== undefined) return publisher.refuse(request, "", callback, 0, refusal);
     const accepted = this.accept(channel);
     const copies = accepted.copies

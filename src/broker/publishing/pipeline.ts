@@ -23,6 +23,7 @@ import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
 import type { Copies, Sending } from "./copies.ts";
 import type { PublisherPace } from "./direct/pace.ts";
+import type { UnansweredPublishes } from "./unanswered.ts";
 import type { JointWrite } from "./joint_write.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
@@ -76,6 +77,8 @@ export interface PublishCallback {
   readonly address?: string;
   /** Set by an MQTT client's own connection, whose publishes may take the direct way. */
   readonly pace?: PublisherPace | undefined;
+  /** Set once a publish of this connection has been left unanswered. */
+  readonly withheld?: UnansweredPublishes | undefined;
   /** Set if the publish is stored together with its neighbours, or not at all. */
   readonly joint?: JointWrite | undefined;
   /**
@@ -158,6 +161,12 @@ export interface Accepted {
   readonly isRepeat?: true;
 }
 
+/** Returns the providers of a message's channel and of the copies that it cannot do without. */
+export function homesOf({ channel, copies }: Accepted): Provider[] {
+  const needed = copies.filter(({ rows, unstored }) => rows.length > 0 && unstored === undefined);
+  return [...needed, ...channel ? [channel] : []].map(({ provider }) => provider);
+}
+
 export interface Destinations {
   readonly routes: Routes;
   readonly broadcast: Broadcast;
@@ -186,6 +195,7 @@ export interface Pipeline {
     callback: PublishCallback,
     token: number,
     failure: StorageFailure,
+    home: Provider,
     passedOn?: boolean,
   ): void;
 }

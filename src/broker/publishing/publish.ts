@@ -1,7 +1,13 @@
 import { isUtf8 } from "node:buffer";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { appended } from "../../platform/collections/appended.ts";
-import { isOutage, type Provider, StorageFailure } from "../../storage/contract.ts";
+import {
+  isOutage,
+  isUnavailable,
+  type Provider,
+  type StorageFailure,
+  StorageUnavailable,
+} from "../../storage/contract.ts";
 import { type BorrowedMessage, type Headers, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import {
@@ -26,6 +32,7 @@ import {
   type AcceptedMessage,
   type Backpressure,
   type Destinations,
+  homesOf,
   NO_BACKPRESSURE,
   type Pipeline,
   type PublishCallback,
@@ -33,7 +40,9 @@ import {
 } from "./pipeline.ts";
 import { BroadcastPublication } from "./general/broadcast_publication.ts";
 import { ChannelPublication } from "./general/channel_publication.ts";
+import type { UnansweredPublishes } from "./unanswered.ts";
 import { ValueWrites } from "./value_writes.ts";
+import { WriteProbes } from "./write_probes.ts";
 
 export type { PublishCallback, PublishRequest };
 
@@ -99,6 +108,7 @@ export class Publisher implements Pipeline {
   readonly direct: DirectWay;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
+  readonly #probes = new Map<Provider, WriteProbes>();
 
   constructor(protected readonly context: Context, readonly destinations: Destinations) {
     this.#logHome = this.homeOf(destinations.broadcastLog.store);
@@ -130,7 +140,7 @@ export class Publisher implements Pipeline {
     const channel = channelOf(route);
     if (refusal === undefined) {
       this.admitted(request, route, clientId, callback.user);
-      if (channel === undefined && request.qos > 0) refusal = this.leaseRefusal();
+      if (channel === undefined && request.qos > 0) refusal = this.leaseRefusal(request.topic);
       if (refusal !== undefined) this.hear(request, clientId, rules);
     }
     if (refusal !== undefined) {
@@ -211,10 +221,12 @@ export class Publisher implements Pipeline {
   }
 
   /** Without the lease, another broker may have taken over and accepted unknown subscribers. */
-  leaseRefusal(): Refusal | undefined {
+  leaseRefusal(topic: string): Refusal | undefined {
     if (!this.#logHome.unconfirmed) return undefined;
-    return storageRefusal(
-      new StorageFailure("failed", "the lease on the storage of sessions has run out"),
+    return writeRefusal(
+      new StorageUnavailable("failed", "the lease on the storage of sessions has run out"),
+      this.#logHome,
+      topic,
     );
   }
 
@@ -329,10 +341,12 @@ export class Publisher implements Pipeline {
     release?: Release,
   ): Backpressure {
     const { message, channel, subscribers, groups, copies } = accepted;
-    if (this.direct.take(accepted, callback, token)) {
+    const { withheld } = callback;
+    if (!withheld?.mayInclude(message.topic) && this.direct.take(accepted, callback, token)) {
       this.#observer?.published(message, message.clientId);
       return { overloaded: undefined, fanOut: subscribers.length, payloadFree: true };
     }
+    if (withheld && this.#holdsBack(accepted, callback, token)) return NO_BACKPRESSURE;
     if (channel !== undefined || message.retain || copies.length > 0 || release !== undefined) {
       this.direct.waiting.storeBefore(message.clientId);
     }
@@ -359,6 +373,35 @@ export class Publisher implements Pipeline {
     }
     return new BroadcastPublication(this, accepted, callback, token).submit(release);
   }
+
+  /**
+   * Fails a publish that would overtake unanswered ones in their provider, and returns true then.
+   * Nobody sends a QoS 0 message again, so that is stored if it can be.
+   */
+  #holdsBack(accepted: Accepted, callback: PublishCallback, token: number): boolean {
+    const { message, channel, subscribers, groups, copies } = accepted;
+    if (message.qos === 0) return false;
+    const { broadcast, retained } = this.destinations;
+    const homes = homesOf(accepted);
+    if (channel === undefined && message.retain) homes.push(this.homeOf(retained));
+    const isKept = groups.some((group) => group.keeps(message)) ||
+      broadcast.audience(message, subscribers).recipients.length > 0;
+    if (isKept) homes.push(this.#logHome);
+    for (const home of homes) {
+      const failure = callback.withheld!.failureIn(home);
+      if (failure === undefined) continue;
+      for (const each of copies) {
+        each.unstored?.();
+        each.refused(false);
+      }
+      this.failed(message.topic, message.clientId, callback, token, failure, home);
+      return true;
+    }
+    return false;
+  }
+
+  readonly probesOf = (provider: Provider): WriteProbes =>
+    this.#probes.getOrInsertComputed(provider, () => new WriteProbes(this.context, provider));
 
   homeOf(store: { readonly channel: string }): Provider {
     const channel = this.destinations.routes.channel(store.channel);
@@ -400,7 +443,23 @@ export class Publisher implements Pipeline {
     if (message.retain && channel?.kind === "append") channel.storedRetained(message.topic);
     if (setsValue(channel, message.retain) && !callback.retrying) this.valueStored?.(message.topic);
     this.#observer?.published(message, clientId);
-    callback.answered(token, undefined);
+    const { withheld } = callback;
+    callback.answered(token, withheld && this.#overtakingValue(withheld, channel, message));
+  }
+
+  /**
+   * A value that was under way when an older one failed may have been stored. It stays unanswered too,
+   * or the topic would end on the older one when that is sent again.
+   */
+  #overtakingValue(
+    withheld: UnansweredPublishes,
+    channel: Destination | undefined,
+    { topic, qos, retain }: AcceptedMessage,
+  ): Refusal | undefined {
+    if (qos === 0 || !setsValue(channel, retain) || !withheld.mayInclude(topic)) return undefined;
+    const home = channel?.provider ?? this.homeOf(this.destinations.retained);
+    const failure = withheld.failureIn(home);
+    return failure && writeRefusal(failure, home, topic);
   }
 
   failed(
@@ -409,9 +468,10 @@ export class Publisher implements Pipeline {
     callback: PublishCallback,
     token: number,
     failure: StorageFailure,
+    home: Provider,
     passedOn = false,
   ) {
-    const refusal = { ...storageRefusal(failure), ...passedOn && { passedOn } };
+    const refusal = { ...writeRefusal(failure, home, topic), ...passedOn && { passedOn } };
     this.refuse({ topic }, clientId, callback, token, refusal);
   }
 }
@@ -427,6 +487,11 @@ export function mayPublish(
 
 function deletes({ payload, retain }: PublishRequest, route: Route): boolean {
   return payload.length === 0 && setsValue(channelOf(route), retain);
+}
+
+export function writeRefusal(failure: StorageFailure, provider: Provider, topic: string): Refusal {
+  const unavailable = isUnavailable(failure) && { unavailable: { provider, failure, topic } };
+  return { ...storageRefusal(failure), ...unavailable };
 }
 
 export function storageRefusal(failure: StorageFailure): Refusal {

@@ -1,4 +1,4 @@
-import type { StorageFailure } from "../../storage/contract.ts";
+import type { Provider, StorageFailure } from "../../storage/contract.ts";
 
 /**
  * The MQTT 5 reason codes (MQTT 5 2.4). The broker core reports every refusal with one of them, and
@@ -62,11 +62,19 @@ export interface Refusal {
   readonly storageAway?: true;
   /** Set if the publish was refused because storage did not take it. */
   readonly failure?: StorageFailure;
+  /** Set if that storage is unavailable, so that the publish may be left unanswered instead. */
+  readonly unavailable?: FailedWrite;
   /**
    * True if a QoS 0 message could not be stored, but was still delivered to the connected
    * subscribers.
    */
   readonly passedOn?: true;
+}
+
+export interface FailedWrite {
+  readonly provider: Provider;
+  readonly failure: StorageFailure;
+  readonly topic: string;
 }
 
 /** The MQTT 5 names, which are used as metric labels. */

@@ -123,6 +123,16 @@ export const PROCESS_KEYS = [
       "after one.",
   },
   {
+    path: "broker.mqtt.wait_for_storage",
+    kind: flag,
+    default: "false",
+    default2027: "true",
+    doc: "What happens to a publish of an MQTT 5 client with a durable session or Clean Start 0 " +
+      "if the disk is full or storage is read-only, locked or unreachable. If true, it " +
+      "[gets no answer](reference/storage-states.md#publishes-that-get-no-answer), and the " +
+      "client sends it again after the repair. If false, it gets an error code.",
+  },
+  {
     path: "broker.mqtt.sparkplug",
     kind: block,
     doc: "Settings that help Sparkplug applications and tables that have [missed a node's birth " +

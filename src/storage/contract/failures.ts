@@ -46,6 +46,21 @@ export function isUnwritable(error: unknown): boolean {
   return error instanceof DiskFull || error instanceof DiskReadOnly || error instanceof LockTimeout;
 }
 
+/** The database cannot be reached, or its server takes no write for now. The write is not at fault. */
+export class StorageUnavailable extends StorageFailure {}
+
+/** The write was committed, but may not be on the disk. */
+export class FlushFailed extends StorageUnavailable {}
+
+/**
+ * Returns true if storage is full, read-only, locked or unreachable, so that the same write will work
+ * after a repair. Unlike `isOutage`, it leaves out damage, and a row that a table refuses.
+ */
+export function isUnavailable(error: unknown): boolean {
+  return isUnwritable(error) || error instanceof StorageUnavailable ||
+    error instanceof OwnershipLost;
+}
+
 /** One channel is at its own `max_bytes`. Its provider may still have room for other writes. */
 export class ChannelFull extends StorageFailure {
   constructor(message: string) {

@@ -323,6 +323,10 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     this.writeWatcher?.submitted(entry.bytes);
     this.opened().writes.submit(entry);
   }
+  async probe(bytes: number): Promise<void> {
+    await this.opened().writes.write("maintenance", { op: "probe", bytes });
+    await this.flushes?.all();
+  }
   commitDeferred(): Promise<void> {
     return this.opened().writes.commitDeferred();
   }

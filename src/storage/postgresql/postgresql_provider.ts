@@ -21,7 +21,7 @@ import { ReadPool } from "../database/requests/read_pool.ts";
 import { WriteQueue } from "../database/writes/queue.ts";
 import { AT_ONCE } from "./ownership/claim.ts";
 import { ConnectionLost, type ConnectionOptions, NoPrimary, placeOf } from "./client/connection.ts";
-import { failureOf, storageFailure } from "./client/failures.ts";
+import { failureOf, ServerAway, storageFailure } from "./client/failures.ts";
 import { openStores } from "./schema/opening.ts";
 import { type ClaimOptions, Ownership, type OwnershipOptions } from "./ownership/ownership.ts";
 import { checkAhead } from "./ownership/readiness.ts";
@@ -351,7 +351,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;
     const stall = () => {
-      const failure = storageFailure(new Error(this.#silence(transactions)), this.#place);
+      const failure = storageFailure(new ServerAway(this.#silence(transactions)), this.#place);
       this.stalled = true;
       this.notWritten(failure.message);
       this.opened().writes.refuse(failure);

@@ -14,7 +14,7 @@ export class Barrier {
   }
 
   /** Only the step of the first caller runs. */
-  reach(run: object, step: () => Promise<void>): Promise<void> {
+  reach(run: object, step: () => Promise<void> | void): Promise<void> {
     this.leave(run);
     return this.#taken ??= this.#open.promise.then(step);
   }

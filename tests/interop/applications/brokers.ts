@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, runToEnd, temporaryPlace } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
+import { ask, basic } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
+import { until } from "../../support/wait.ts";
+import type { WornCard } from "../../support/worn_card.ts";
 import { Program } from "../recipes/program.ts";
 
 export const TRANSPORTS = ["tcp", "tls", "ws", "wss", "unix"] as const;
@@ -18,6 +21,8 @@ export interface Broker extends AsyncDisposable {
   readonly password: string;
   log(): string[];
   restart(): Promise<void>;
+  /** Waits until the operator sees a failed publish of this client. mosquitto writes none to its disk. */
+  failedToStore?(clientId: string): Promise<unknown>;
 }
 
 const MOSQUITTO = Deno.env.get("SAGUIN_MOSQUITTO") ?? "/usr/sbin/mosquitto";
@@ -35,9 +40,10 @@ export function writeCertificates(directory: string): void {
 }
 
 /** Starts the file of `--init`, with more listeners and with the channel that it suggests. */
-export async function startSaguin(directory: string): Promise<Broker> {
+export async function startSaguin(directory: string, card: WornCard): Promise<Broker> {
   const place = temporaryPlace();
   const ports = { ...freePorts(), tcp: place.port };
+  const operations = { hostname: "127.0.0.1", port: freePort() };
   const { code, stdout, stderr } = await runToEnd(["--init", place.directory]);
   assert.equal(code, 0, stderr);
   const tls = `tls: {cert_file: "${directory}/cert.pem", key_file: "${directory}/key.pem"}`;
@@ -51,7 +57,7 @@ export async function startSaguin(directory: string): Promise<Broker> {
         - {name: wss, address: "127.0.0.1:${ports.wss}", ${tls}}
       unix: {path: "${directory}/${ports.unix}.sock"}`,
     ],
-    [/^ {2}operations:/m, `$&\n    listen: {tcp: {address: "127.0.0.1:${freePort()}"}}`],
+    [/^ {2}operations:/m, `$&\n    listen: {tcp: {address: "127.0.0.1:${operations.port}"}}`],
     [/# (replay: \{type: append, filter: events\/#)/, "$1"],
   ] as const;
   let text = Deno.readTextFileSync(`${place.directory}/saguin.yaml`);
@@ -60,13 +66,22 @@ export async function startSaguin(directory: string): Promise<Broker> {
     assert.match(text, pattern);
     text = text.replace(pattern, replacement);
   }
-  const broker = await BrokerProcess.start(() => text, place);
+  const broker = await BrokerProcess.start(() => text, place, () => card.command);
+  const [, user, password] = stdout.match(/\b(?!device)(\w+) +password (\w{24})/)!;
+  const refused = () => ask(operations, "/v1/operations/refused", basic(user, password));
   return {
     name: "saguin",
     ports,
     directory,
     password: stdout.match(/device +password (\w+)/)![1],
     log: () => broker.lines,
+    failedToStore: (clientId) =>
+      until(
+        "a failed publish",
+        async () => (await refused()).body.includes(`"${clientId}"`),
+        undefined,
+        200,
+      ),
     async restart() {
       await broker.stop();
       await broker.startAgain();

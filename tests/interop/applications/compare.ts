@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
+import { WornCard } from "../../support/worn_card.ts";
 import { Barrier } from "./barrier.ts";
 import { type Broker, startMosquitto, startSaguin, writeCertificates } from "./brokers.ts";
 import type { Client } from "./clients.ts";
@@ -14,10 +15,13 @@ import { type Scenario, SCENARIOS } from "./scenarios.ts";
 const PICKED = Deno.env.get("SAGUIN_SCENARIO") ?? "";
 
 /** Every transport meets every version. They take turns with the QoS, except in a campaign. */
-function variantsOf({ transports, levels }: Client, { lowestQos = 0 }: Scenario): Variant[] {
+function variantsOf(
+  { transports, levels }: Client,
+  { lowestQos = 0, lowestLevel = 3 }: Scenario,
+): Variant[] {
   const all = [0, 1, 2].slice(lowestQos);
   return transports.flatMap((transport, turn) =>
-    levels.flatMap((level) =>
+    levels.filter((level) => level >= lowestLevel).flatMap((level) =>
       (CAMPAIGN > 1 ? all : [all[(turn + level) % all.length]])
         .map((qos) => ({ transport, level, qos }))
     )
@@ -66,20 +70,31 @@ function assertSame(scenario: Scenario, reference: Run, run: Run, onChannel: boo
 }
 
 /** Plays all runs side by side, and returns the errors of those that failed. */
-async function play(scenario: Scenario, runs: Run[], brokers: Broker[]): Promise<Map<Run, Error>> {
+async function play(
+  scenario: Scenario,
+  runs: Run[],
+  brokers: Broker[],
+  card: WornCard,
+): Promise<Map<Run, Error>> {
   const errors = new Map<Run, Error>();
-  const barrier = new Barrier();
-  for (const run of runs) barrier.join(run);
+  const barriers = [new Barrier(), new Barrier(), new Barrier()];
+  const [restarted, broken, repaired] = barriers;
+  for (const barrier of barriers) for (const run of runs) barrier.join(run);
+  using fault = new DisposableStack();
   const restart = async () => void await Promise.all(brokers.map((broker) => broker.restart()));
   await Promise.all(runs.map(async (each) => {
     await using run = each;
     try {
-      await scenario.play(run, () => barrier.reach(run, restart));
+      await scenario.play(run, {
+        restart: () => restarted.reach(run, restart),
+        breakDisk: (state) => broken.reach(run, () => fault.defer(card.turn(state))),
+        repairDisk: () => repaired.reach(run, () => fault.dispose()),
+      });
       await run.finish();
     } catch (error) {
       errors.set(run, error as Error);
     }
-    barrier.leave(run);
+    for (const barrier of barriers) barrier.leave(run);
   }));
   return errors;
 }
@@ -92,6 +107,7 @@ async function compareIn(
   client: Client,
   brokers: Broker[],
   driver: () => Driver,
+  card: WornCard,
 ) {
   const [mosquitto, saguin] = brokers;
   const shared = new Map<string, Topics>();
@@ -111,7 +127,7 @@ async function compareIn(
     ordinary: add(saguin, "site", variant),
     channel: playsOnChannel(client, scenario, variant) ? add(saguin, "events", variant) : undefined,
   }));
-  const errors = await play(scenario, runs, brokers);
+  const errors = await play(scenario, runs, brokers, card);
   for (const { reference, ordinary, channel } of trials) {
     if (reference === undefined || errors.has(reference)) continue;
     for (const run of [ordinary, channel]) {
@@ -144,13 +160,18 @@ export async function compare(test: Deno.TestContext, client: Client): Promise<v
   stack.defer(() => Deno.remove(directory, { recursive: true }));
   writeCertificates(directory);
   if (client.build) await build(client.build, directory);
-  const saguin = stack.use(await startSaguin(directory));
+  const card = stack.use(new WornCard());
+  const saguin = stack.use(await startSaguin(directory, card));
   const mosquitto = stack.use(await startMosquitto(directory, saguin.password));
   const startDriver = () => new Driver(client.command, directory, saguin.password);
   const shared = client.processPerApplication ? undefined : stack.use(startDriver());
   const driver = () => shared ?? startDriver();
 
   for (const scenario of scenarios) {
-    await test.step(scenario.name, () => compareIn(scenario, client, [mosquitto, saguin], driver));
+    if (variantsOf(client, scenario).length === 0) continue;
+    await test.step(
+      scenario.name,
+      () => compareIn(scenario, client, [mosquitto, saguin], driver, card),
+    );
   }
 }

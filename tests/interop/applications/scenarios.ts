@@ -3,15 +3,24 @@ import assert from "node:assert/strict";
 import { openRelay } from "./relay.ts";
 import type { Message, Run } from "./run.ts";
 
+/** The steps that all runs of a scenario take together. */
+export interface SharedSteps {
+  restart(): Promise<void>;
+  breakDisk(state: "full" | "read-only"): Promise<void>;
+  repairDisk(): Promise<void>;
+}
+
 export interface Scenario {
   readonly name: string;
   /** No broker keeps QoS 0 messages for a client that is away. */
   readonly lowestQos?: number;
+  /** Only MQTT 5 can refuse a publish, and so take it out of a buffer. */
+  readonly lowestLevel?: number;
   /** All runs of such a scenario call `restart`, and share one restart of the brokers. */
   readonly restarts?: boolean;
   /** Its runs on one broker share topics if their QoS is equal, and `publish` only once. */
   readonly sharesTopics?: boolean;
-  play(run: Run, restart: () => Promise<void>): Promise<void>;
+  play(run: Run, steps: SharedSteps): Promise<void>;
 }
 
 /** A `*` in the topic becomes the number of the message. */
@@ -24,7 +33,27 @@ function numbered(count: number, topic: string, word = "reading"): Message[] {
 /** The period is a prime, so that a block in the wrong place shows. */
 const PHOTO = Array.from({ length: 200_000 }, (_, at) => String.fromCharCode(at % 251)).join("");
 
-export const SCENARIOS: readonly Scenario[] = [{
+/** It counts what the application gave its library, whatever the broker has acknowledged. */
+function bufferThrough(state: "full" | "read-only"): Scenario {
+  return {
+    name: `a publisher's buffer through a ${state} disk`,
+    lowestQos: 1,
+    lowestLevel: 5,
+    async play(run, { breakDisk, repairDisk }) {
+      const start = () => run.start("reader", ["hall/#"], { durable: true });
+      await run.stop(await start());
+      const meter = await run.start("meter", [], { durable: true, will: "hall/gone" });
+      await breakDisk(state);
+      const messages = numbered(run.variant.qos === 2 ? 20 : 50, "hall/heat");
+      await run.publishFrom(meter, messages);
+      await run.broker.failedToStore?.(meter.id);
+      await repairDisk();
+      await run.expect(await start(), messages);
+    },
+  };
+}
+
+const ON_SOUND_DISKS: readonly Scenario[] = [{
   name: "overlapping filters",
   async play(run) {
     const reader = await run.start("reader", ["hall/#", "+/heat"]);
@@ -131,7 +160,7 @@ export const SCENARIOS: readonly Scenario[] = [{
   name: "a restart of the broker",
   lowestQos: 1,
   restarts: true,
-  async play(run, restart) {
+  async play(run, { restart }) {
     const start = (role: string) => run.start(role, ["hall/#"], { durable: true });
     await run.stop(await start("absent"));
     const reader = await start("reader");
@@ -152,3 +181,5 @@ export const SCENARIOS: readonly Scenario[] = [{
     await run.expect(await start("absent"), [...before, ...meanwhile, ...after]);
   },
 }];
+
+export const SCENARIOS = [...ON_SOUND_DISKS, bufferThrough("full"), bufferThrough("read-only")];

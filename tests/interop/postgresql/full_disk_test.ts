@@ -1,9 +1,9 @@
 /** A broker whose server answers writes with the error of a full disk, or with another error. */
 import assert from "node:assert/strict";
 import { cutOff } from "../../crash/publisher.ts";
-import { left, published, subscribed, taken } from "../../support/clients.ts";
+import { left, published, publishedTwice, subscribed, taken } from "../../support/clients.ts";
 import { until } from "../../support/wait.ts";
-import { WireClient } from "../../support/wire.ts";
+import { ConnectionEnded, WireClient } from "../../support/wire.ts";
 import { member, serving } from "./support/plant.ts";
 import { serverOfFile } from "./support/server.ts";
 
@@ -45,6 +45,46 @@ Deno.test("D8.20 D8.21 a full disk of the server refuses, passes QoS 0 on, and l
   using back = await resume();
   for (let i = 0; i < 10; i++) await taken(back, "alarm/smoke", `${i}`);
   assert.ok(!broker.lines.some((line) => line.includes("broadcasts are not kept")));
+});
+
+Deno.test("D8.50 D8.51 a durable publisher keeps what a full, read-only or absent server cannot take", async () => {
+  const providerKeys = "wait_for_database: 3s";
+  await using broker = await member({ url: server.url, defaults: 2027, providerKeys });
+  await serving(broker);
+  const connect = (clientId: string) =>
+    WireClient.connected(broker.port, {
+      clientId,
+      cleanStart: false,
+      properties: { sessionExpiry: 600 },
+    });
+  using stack = new DisposableStack();
+  const meters: WireClient[] = [];
+  for (let n = 0; n < 4; n++) meters.push(stack.use(await connect(`meter${n}`)));
+  const reading = { topic: "crash/a", payload: "1", qos: 1, packetId: 1 };
+  const sendInVain = async (n: number, qos = 1) => {
+    await meters[n].publish({ ...reading, qos });
+    await broker.line(new RegExp(`get no answer until.*client=meter${n}`));
+  };
+  {
+    await using _badRow = await failWrites("23514");
+    await meters[0].publish(reading);
+    await meters[0].expectPuback(1, 0x83);
+  }
+  for (const [n, state] of ["53100", "25006"].entries()) {
+    await using _failing = await failWrites(state);
+    await sendInVain(n);
+  }
+  await server.crash();
+  await broker.line(/cannot be used/);
+  await Promise.all([sendInVain(2), sendInVain(3, 2)]);
+  await server.startAgain();
+  for (const [n, meter] of meters.entries()) {
+    await assert.rejects(meter.next(), ConnectionEnded);
+    using again = await connect(`meter${n}`);
+    await (n === 3 ? publishedTwice : published)(again, "crash/a", "1", { dup: true });
+  }
+  assert.equal((await server.sql("saguin", "SELECT 1 FROM readings")).length, 4);
+  assert.deepEqual(await server.sql("saguin", "SELECT 1 FROM amqp_msg"), []);
 });
 
 Deno.test("a broker that was killed with a session connected starts on a full disk", async () => {

@@ -12,7 +12,7 @@ import {
   takenAll,
 } from "../../support/clients.ts";
 import { until } from "../../support/wait.ts";
-import { ConnectionEnded } from "../../support/wire.ts";
+import { ConnectionEnded, type WireClient } from "../../support/wire.ts";
 
 export interface Scene {
   readonly site: FullSite;
@@ -20,11 +20,13 @@ export interface Scene {
   readonly relay: ScriptedPeer;
   readonly isFull: boolean;
   isFailing?: boolean;
+  /** The connections that the broker must close when the state has ended. */
+  readonly unanswered: WireClient[];
 }
 
 /** Runs on sound storage, and returns the attempt. That resolves to nothing if it has worked. */
 type Action = (scene: Scene, id: string) => Attempt | Promise<Attempt>;
-type Attempt = () => Promise<"refused" | "lost" | void>;
+type Attempt = () => Promise<"refused" | "lost" | "no answer" | void>;
 
 /** It fits into no gap that full storage has left. */
 const LARGE = "x".repeat(20_000);
@@ -145,6 +147,20 @@ const stores =
         if (version === "5" || !(error instanceof ConnectionEnded)) throw error;
         return "refused";
       }
+    };
+  };
+
+/** The marker's answer follows the outcome of the publish. */
+const keeps =
+  (prefix: string, qos: number, options: object = DURABLE): Action => async (scene, id) => {
+    const client = await mqtt(scene, id, options);
+    return async () => {
+      await client.publish({ topic: `${prefix}/${id}`, payload: LARGE, qos, packetId: 1 });
+      await client.publish({ topic: "marker", qos: 1, packetId: 2 });
+      const { packetId, reasonCode } = await client.next();
+      if (packetId === 1) return verdictOf(scene, reasonCode);
+      scene.unanswered.push(client);
+      return "no answer";
     };
   };
 
@@ -271,6 +287,12 @@ export const ACTIONS: Record<string, Action[]> = {
       await client.send(amqp.publish(1, "amq.topic", "orders", LARGE, PERSISTENT));
       if ((await client.next()).name !== "ack") return "refused";
     },
+  ],
+  "Publish that over MQTT 5": [
+    keeps("events", 1),
+    keeps("up", 1, { properties: { sessionExpiry: 60 } }),
+    keeps("meter", 1, { ...DURABLE, properties: {} }),
+    keeps("plain", 2),
   ],
   "Bring in a message": [({ site: { peer } }, id) => async () => {
     const count = peer.all("puback").length + 1;

@@ -7,6 +7,7 @@ import { FullSite } from "../../crash/full_storage/site.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
 import { openDatabase } from "../../support/database.ts";
 import { sleep, until } from "../../support/wait.ts";
+import { ConnectionEnded } from "../../support/wire.ts";
 import { WornCard } from "../../support/worn_card.ts";
 import { query } from "../../upgrade/contents.ts";
 
@@ -20,6 +21,18 @@ Deno.test("D8.21 after lock_timeout, a QoS 0 reading is delivered and a resume i
   const resumed = site.mqtt("5", { clientId: "away", cleanStart: false });
   await client.expectPublish("meter/a", "wet");
   assert.equal((await resumed).connack.reasonCode, 0x83);
+});
+
+Deno.test("D8.50 after lock_timeout, a durable session's publish gets no answer", async () => {
+  const options = { defaults: 2027, providerKeys: "lock_timeout: 5s" } as const;
+  await using site = await FullSite.start({ options });
+  const { client } = await site.mqtt("5", { cleanStart: false });
+  using other = openDatabase(site.database);
+  other.exec("BEGIN IMMEDIATE");
+  await client.publish({ topic: "events/a", qos: 1, packetId: 65_000 });
+  await published(client, "marker", "");
+  other.exec("ROLLBACK");
+  await assert.rejects(client.next(), ConnectionEnded);
 });
 
 Deno.test("I18 a card that recovers gets the Wills of those who connected while it was read-only", async () => {

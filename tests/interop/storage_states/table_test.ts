@@ -6,6 +6,7 @@ import { FullSite, type Storage } from "../../crash/full_storage/site.ts";
 import { openDatabase } from "../../support/database.ts";
 import { SmallDisk } from "../../support/small_disk.ts";
 import { until } from "../../support/wait.ts";
+import { ConnectionEnded } from "../../support/wire.ts";
 import { WornCard } from "../../support/worn_card.ts";
 import { ACTIONS, type Scene } from "./actions.ts";
 
@@ -58,6 +59,7 @@ async function runColumn(
   await using site = await FullSite.start({
     ...storage,
     options: {
+      mqtt: "wait_for_storage: true",
       alerts: "rules: {leak: {table: meter, value: payload, equals: wet}}",
       ...storage.options,
     },
@@ -66,7 +68,7 @@ async function runColumn(
     },
   });
   await Promise.all([relay, site.peer].map((peer) => peer.got("subscribe", 1)));
-  const scene = { site, relay, isFull: begin === fill };
+  const scene = { site, relay, isFull: begin === fill, unanswered: [] };
   const cells = await prepared(scene, column);
   const waiting = cells.filter(({ expected }) => expected === "waits");
   let waits;
@@ -90,6 +92,7 @@ async function runColumn(
   const again = await prepared(scene, column);
   for (const { run } of again) await run();
   assertCells(again, "works");
+  for (const client of scene.unanswered) await assert.rejects(client.next(), ConnectionEnded);
   await until("the end of the problem", async () => !problem?.test(await site.problem("storage")));
 }
 

@@ -115,7 +115,7 @@ export class WaitingPublications implements WaitingList {
     this.bytes -= publication.bytes;
     callback.pace!.endedWaiting(this.context.clock.monotonic());
     if (failure !== undefined) {
-      return this.publisher.failed(topic, clientId, callback, token, failure);
+      return this.publisher.failed(topic, clientId, callback, token, failure, this.home);
     }
     this.context.counters.broadcastPublished++;
     callback.answered(token, undefined);

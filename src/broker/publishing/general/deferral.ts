@@ -2,7 +2,7 @@
  * Decides which rows of a QoS 0 publish wait for a later commit, under a `qos0_commit_interval`.
  * `../waiting_rows.ts` has the deadline of that commit.
  */
-import type { StorageFailure } from "../../../storage/contract.ts";
+import type { Provider, StorageFailure } from "../../../storage/contract.ts";
 import { ownedMessage } from "../../../storage/record.ts";
 import type { Accepted, Pipeline, PublishCallback } from "../pipeline.ts";
 import type { ProviderRows } from "./provider_rows.ts";
@@ -38,7 +38,7 @@ export function deferRows(
   const copies = accepted.copies.find((each) => each.defer && each.provider === home);
   // Rows that share their transaction with another write of the publish stay with it.
   if (rows.length !== (values ? 1 : 0) + (copies?.rows.length ?? 0)) return false;
-  const lost = reportLoss(publisher, message.topic, message.clientId, { user, address });
+  const lost = reportLoss(publisher, home, message.topic, message.clientId, { user, address });
   if (copies?.defer?.(lost) === false) return false;
   values?.set(ownedMessage(message), lost);
   return true;
@@ -47,6 +47,7 @@ export function deferRows(
 /** It stands apart, because the function that it returns must not keep the read buffer alive. */
 function reportLoss(
   publisher: Pipeline,
+  home: Provider,
   topic: string,
   clientId: string,
   sender: Pick<PublishCallback, "user" | "address">,
@@ -56,6 +57,6 @@ function reportLoss(
     // A retained value and its rows are one publish.
     if (reported) return;
     reported = true;
-    publisher.failed(topic, clientId, { ...sender, answered() {} }, 0, failure, true);
+    publisher.failed(topic, clientId, { ...sender, answered() {} }, 0, failure, home, true);
   };
 }

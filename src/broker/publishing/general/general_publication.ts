@@ -49,6 +49,7 @@ export abstract class GeneralPublication implements Backpressure {
   #losers: Recipient[] | undefined;
   #pending = 0;
   #failure: StorageFailure | undefined;
+  #failedIn: Provider | undefined;
   #written: Provider[] = [];
   /** Submits the write that completes a QoS 2 publish, once all other providers have succeeded. */
   #last: (() => void) | undefined;
@@ -184,7 +185,7 @@ export abstract class GeneralPublication implements Backpressure {
     else if (verdict === "replaced") {
       const rows = part.rows.filter((row) => row !== this.required);
       if (rows.length > 0) this.#alone({ ...part, rows }, undefined);
-    } else return this.#done(verdict);
+    } else return this.#done(verdict, part.home);
     this.#done(undefined);
   }
 
@@ -199,7 +200,7 @@ export abstract class GeneralPublication implements Backpressure {
   ): void {
     if (write !== undefined) this.publisher.values.settled(write, failure);
     if (failure === undefined) this.#partStored(part);
-    this.#done(failure);
+    this.#done(failure, part.home);
   }
 
   #partStored({ rows, home }: ProviderRows): void {
@@ -209,7 +210,7 @@ export abstract class GeneralPublication implements Backpressure {
 
   #logAlone(home: Provider, logRow: LogRow): void {
     this.#enterLog(home, [logRow], this.bytes, (failure) => {
-      if (!isAtBound(failure)) return this.#done(failure);
+      if (!isAtBound(failure)) return this.#done(failure, home);
       this.#noRoomInLog();
       this.#done(undefined);
     });
@@ -241,7 +242,8 @@ export abstract class GeneralPublication implements Backpressure {
     this.overloaded = submitTo(home, entry, how) ?? this.overloaded;
   }
 
-  #done(failure: StorageFailure | undefined): void {
+  #done(failure: StorageFailure | undefined, home?: Provider): void {
+    if (failure !== undefined) this.#failedIn ??= home;
     this.#failure ??= failure;
     if (--this.#pending > 0) return;
     const last = this.#last;
@@ -270,7 +272,8 @@ export abstract class GeneralPublication implements Backpressure {
         }
       }
       if (this.#written.length > 0) this.callback.partlyStored?.();
-      publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
+      const { callback, token } = this;
+      publisher.failed(topic, clientId, callback, token, this.#failure, this.#failedIn!, passedOn);
       // Another provider may have stored the log row anyway. Report it with no recipients.
       const { logRow } = this;
       if (logRow !== undefined && logRow.offset > 0) {

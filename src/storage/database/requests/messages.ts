@@ -181,6 +181,7 @@ export type Write =
   | { readonly op: "dropStores"; readonly channels: readonly string[] }
   /** Its value is false if it has done only a part, and must be repeated. */
   | { readonly op: "dropTable"; readonly table: string; readonly rollups: readonly string[] }
+  | { readonly op: "probe"; readonly bytes: number }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
   | Restamp
   | TableWrite
@@ -400,6 +401,7 @@ export interface Failure {
    */
   readonly decided?: true;
   readonly unstorable?: true;
+  readonly unavailable?: true;
   /** If the file is damaged, the text without its advice. */
   readonly damage?: string;
   /**

@@ -1,5 +1,5 @@
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import { type PublishEntry, StorageFailure } from "../../contract.ts";
+import { type PublishEntry, type StorageFailure, StorageUnavailable } from "../../contract.ts";
 import type { Failure } from "../requests/messages.ts";
 import { MOST_WAITING_BYTES, MOST_WAITING_ENTRIES } from "./waiting_entries.ts";
 
@@ -89,7 +89,7 @@ export class LockWaits {
   #refuse(entry: PublishEntry): void {
     if (!this.#reported) this.options.failed(this.#failure!);
     this.#reported = true;
-    this.options.refuse(entry, new StorageFailure("failed", this.#failure!.text));
+    this.options.refuse(entry, new StorageUnavailable("failed", this.#failure!.text));
   }
 
   #schedule(): void {

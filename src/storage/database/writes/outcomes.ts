@@ -5,6 +5,7 @@ import {
   LockTimeout,
   type PublishEntry,
   StorageFailure,
+  StorageUnavailable,
   Unstorable,
 } from "../../contract.ts";
 import { StorageDamaged } from "../../sqlite/errors/damage.ts";
@@ -32,12 +33,13 @@ export interface PendingOutcome {
 }
 
 export function errorOf(
-  { kind, text, unstorable, diskFull, readOnly, lockTimeout, damage }: Failure,
+  { kind, text, unstorable, unavailable, diskFull, readOnly, lockTimeout, damage }: Failure,
 ): StorageFailure {
   if (damage) return new StorageDamaged(damage);
   if (diskFull) return new DiskFull(text);
   if (readOnly) return new DiskReadOnly(kind, text);
   if (lockTimeout) return new LockTimeout(kind, text);
+  if (unavailable) return new StorageUnavailable(kind, text);
   return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 

@@ -1,6 +1,13 @@
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
-import { type ClosedBy, type Priority, type PublishEntry, StorageFailure } from "../../contract.ts";
+import {
+  type ClosedBy,
+  isUnavailable,
+  type Priority,
+  type PublishEntry,
+  type StorageFailure,
+  StorageUnavailable,
+} from "../../contract.ts";
 import { applyCounters, type ChannelState, reportEviction } from "../stores/channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { DeferredEntries } from "./deferred_entries.ts";
@@ -336,7 +343,13 @@ export class WriteQueue {
   }
 
   #dismiss(failure: StorageFailure): void {
-    const refused: OperationOutcome = { failure: { kind: failure.kind, text: failure.message } };
+    const refused: OperationOutcome = {
+      failure: {
+        kind: failure.kind,
+        text: failure.message,
+        ...isUnavailable(failure) && { unavailable: true },
+      },
+    };
     this.#queueDeferred();
     this.#publishes.unshift(this.#roomWaits.takeAll());
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {
@@ -618,7 +631,7 @@ export class WriteQueue {
 
   #deathOf(cause: Error): StorageFailure {
     const { place } = this.options;
-    return new StorageFailure("failed", `storage ${place}: the writer ended: ${cause.message}`);
+    return new StorageUnavailable("failed", `storage ${place}: the writer ended: ${cause.message}`);
   }
 
   #committed(sizes: Sizes | undefined, entries: number, deferred = false): void {

@@ -91,7 +91,7 @@ export function mayEvict(write: Write): boolean {
   if (write.op === "savePosition") {
     return stopNumberOf(write.position) === undefined && !hasLongProgress(write.position);
   }
-  if (isNotedDeletion(write)) return false;
+  if (isNotedDeletion(write) || write.op === "probe") return false;
   return write.op !== "beginSession" || write.room !== "free";
 }
 

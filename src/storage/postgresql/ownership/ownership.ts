@@ -19,6 +19,7 @@ import {
   PostgresqlConnection,
   type Target,
 } from "../client/connection.ts";
+import { ServerAway } from "../client/failures.ts";
 import { holderText, OwnerFile, removeFileOf } from "./owner_file.ts";
 import { SpareConnections } from "./readiness.ts";
 import { ensureTables, holdersOf, Lock } from "../schema/schema.ts";
@@ -193,7 +194,7 @@ export class Ownership {
         why = errorText(error);
       }
       if (since !== Infinity && this.overdue(Math.min(since, this.#outage?.since ?? since))) {
-        throw new Error(`waited ${this.options.waitMs} ms for the database: ${why}`);
+        throw new ServerAway(`waited ${this.options.waitMs} ms for the database: ${why}`);
       }
     }
   }
@@ -243,7 +244,7 @@ export class Ownership {
 
   lose(why: string): Error {
     if (this.ended !== undefined) return this.ended;
-    this.onLost(this.ended = new Error(why));
+    this.onLost(this.ended = new ServerAway(why));
     this.#stop.abort();
     for (const connection of [...this.#others, this.session]) void connection.close(why);
     return this.ended;

@@ -47,6 +47,9 @@ export function planWrite(
       return whetherFound([DROP_HOLD, states[write.store].channel, write.clientId, write.packetId]);
     case "dropHolds":
       return howMany(write.rows.map((row) => [DROP_HOLD, row.channel, row.clientId, row.packetId]));
+    case "probe":
+      // Every schema has the tables of AMQP.
+      return planAmqp({ change: "probe", bytes: write.bytes }, () => []);
     case "dropStores":
       return plan(
         ...TABLES_OF_STORES.map((

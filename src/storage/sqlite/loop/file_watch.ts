@@ -1,6 +1,6 @@
 import type { Log } from "../../../platform/log/log.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import { StorageFailure } from "../../contract.ts";
+import { type StorageFailure, StorageUnavailable } from "../../contract.ts";
 import { identityOf, type OpenedFile, whyReplaced } from "../file/file_identity.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
@@ -126,7 +126,7 @@ export class FileWatch {
   }
 
   #failureOf(missing: string): StorageFailure {
-    return new StorageFailure("failed", `storage ${this.options.filePath}: ${missing}`);
+    return new StorageUnavailable("failed", `storage ${this.options.filePath}: ${missing}`);
   }
 }
 

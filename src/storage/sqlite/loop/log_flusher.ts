@@ -1,7 +1,7 @@
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import { type Flushes, StorageFailure } from "../../contract.ts";
+import { type Flushes, FlushFailed, StorageFailure } from "../../contract.ts";
 
 /**
  * The flush of rows that have waited is put off this long, so that it also covers their rollups on
@@ -180,7 +180,7 @@ export class LogFlusher implements Flushes {
 
   #failure(why: string): StorageFailure {
     const { filePath } = this.options;
-    return new StorageFailure(
+    return new FlushFailed(
       "failed",
       `storage ${filePath}: cannot be flushed to the disk: ${why}`,
     );

@@ -13,6 +13,19 @@ export class MqttPublisher extends MqttClient implements Publisher {
   readonly #waiting: Message[] = [];
   /** By packet identifier, oldest first. An acknowledged message here waits for its PUBCOMP. */
   readonly #inFlight = new Map<number, Message>();
+  /** The lines of the log that are about earlier connections. */
+  #earlierNotices = new Set<string>();
+
+  /** Only the broker's log tells that no answer will come before storage works again. */
+  get blocked(): boolean {
+    return this.#notices().some((line) => !this.#earlierNotices.has(line));
+  }
+
+  #notices(): string[] {
+    return this.run.broker.lines.filter((line) =>
+      line.includes("get no answer until") && line.includes(`client=${this.name} `)
+    );
+  }
 
   get unfinished(): number {
     return this.#waiting.length + this.#inFlight.size;
@@ -25,6 +38,7 @@ export class MqttPublisher extends MqttClient implements Publisher {
 
   protected override connected(): void {
     this.online = true;
+    this.#earlierNotices = new Set(this.#notices());
     for (const [packetId, message] of this.#inFlight) {
       message.mayBeOvertaken ||= this.run.ledger.refusing;
       if (message.state === "acknowledged") this.write(encodePubrel({ packetId }));

@@ -556,6 +556,7 @@ export class SqliteWriter {
 
   /** A write that does not pass validation returns a failure, and has changed nothing. */
   #decide(write: Write): OperationOutcome {
+    if (write.op === "probe" && this.#disk.starved) throw STARVED;
     this.#transactions.useReserve(mayUseReserve(write), diskReserveShare(write));
     try {
       return { value: this.#writes.run(write) };

@@ -1,0 +1,71 @@
+import type { Timer } from "../../platform/time/timers.ts";
+import { failureOfWrite, isUnavailable, type Provider } from "../../storage/contract.ts";
+import type { Context } from "../context.ts";
+
+const PROBE_EVERY_MS = 1_000;
+/** Storage that comes and goes more quickly must not make its publishers reconnect each time. */
+const STEADY_MS = 5_000;
+
+/**
+ * A small write can succeed on a full disk, so the first one that counts is as large as the failed
+ * publishes, within these bounds. The later ones are small, to spare the card.
+ */
+const FIRST_PROBE_BYTES = { least: 64 * 1024, most: 1024 * 1024 };
+
+/** Finds the end of one provider's outage by test writes, because nobody else may be writing. */
+export class WriteProbes {
+  readonly #waiting = new Set<() => void>();
+  #largestBytes = 0;
+  #worksSince: number | undefined;
+  #timer: Timer | undefined;
+  #isProbing = false;
+
+  constructor(private readonly context: Context, private readonly provider: Provider) {}
+
+  /** Calls `recovered` once, when writes have worked for `STEADY_MS` after this failed one. */
+  wait(recovered: () => void, failedBytes: number): void {
+    if (this.#waiting.size === 0) this.#largestBytes = FIRST_PROBE_BYTES.least;
+    this.#largestBytes = Math.max(this.#largestBytes, failedBytes);
+    this.#worksSince = undefined;
+    this.#waiting.add(recovered);
+    this.#schedule();
+  }
+
+  cancel(recovered: () => void): void {
+    this.#waiting.delete(recovered);
+    if (this.#waiting.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #schedule(): void {
+    const { counters, clock, timers } = this.context;
+    // A device whose window is full falls silent, which alerts must not take for its death.
+    counters.shutOutAt = clock.monotonic();
+    this.#timer ??= timers.after(PROBE_EVERY_MS, () => {
+      this.#timer = undefined;
+      this.#schedule();
+      if (!this.#isProbing) void this.#probe();
+    });
+  }
+
+  async #probe(): Promise<void> {
+    const { provider } = this;
+    const since = this.#worksSince;
+    const bytes = since === undefined ? Math.min(this.#largestBytes, FIRST_PROBE_BYTES.most) : 1;
+    this.#isProbing = true;
+    const failure = provider.probe && await failureOfWrite(provider.probe(bytes));
+    this.#isProbing = false;
+    // Any other failure, such as `max_bytes`, is one that a resent publish gets a code for.
+    if (isUnavailable(failure) || provider.unconfirmed || since !== this.#worksSince) {
+      this.#worksSince = undefined;
+      return;
+    }
+    const now = this.context.clock.monotonic();
+    if (now - (this.#worksSince ??= now) < STEADY_MS) return;
+    for (const recovered of [...this.#waiting]) {
+      this.cancel(recovered);
+      recovered();
+    }
+  }
+}
