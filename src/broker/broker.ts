@@ -21,7 +21,7 @@ import { AddedChannels } from "./lifecycle/added_channels.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
 import { AppliedLimits } from "./deletions/applied_limits.ts";
-import { ClaimedRetained } from "./deletions/claimed_retained.ts";
+import { ClaimedRetained } from "./publishing/claimed_retained.ts";
 import { DelayedDeletions } from "./deletions/delayed_deletions.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";

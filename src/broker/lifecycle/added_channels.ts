@@ -12,7 +12,7 @@ import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
 import type { LatestChannel } from "../channels/latest/channel.ts";
 import type { Context } from "../context.ts";
-import type { ClaimedRetained } from "../deletions/claimed_retained.ts";
+import type { ClaimedRetained } from "../publishing/claimed_retained.ts";
 import type { Copying } from "../publishing/copies.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { type Placement, Routes } from "../routes.ts";

@@ -10,7 +10,7 @@ import {
 } from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import { ConnectOrder, type Owned, type WaitingConnect } from "./connect_order.ts";
-import { RefusedSessions } from "../deletions/refused_sessions.ts";
+import { RefusedSessions } from "./refused_sessions.ts";
 import type { Context } from "../context.ts";
 import { type DisconnectCause, Disconnects } from "./disconnects.ts";
 import { SessionTeardown } from "./teardown.ts";

@@ -16,7 +16,7 @@ import {
   PROPERTY_REFUSAL,
   TOPIC_REFUSAL,
 } from "../control_characters.ts";
-import type { ClaimedRetained } from "../deletions/claimed_retained.ts";
+import type { ClaimedRetained } from "./claimed_retained.ts";
 import { type Destination, setsValue } from "../destination.ts";
 import { headersRefusal } from "../header_limits.ts";
 import { admitsPublish, OUT_OF_MEMORY } from "../memory_use.ts";

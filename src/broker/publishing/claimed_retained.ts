@@ -13,10 +13,10 @@ import { retainedText, storeRows } from "../../storage/notes/rows.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
-import { logDropped, settleClaims } from "../publishing/retained_moves.ts";
+import { logDropped, settleClaims } from "./retained_moves.ts";
 import type { Routes } from "../routes.ts";
-import { type DelayedDeletions, DELETION_DELAY_MS } from "./delayed_deletions.ts";
-import { StoredWaits } from "./stored_waits.ts";
+import { type DelayedDeletions, DELETION_DELAY_MS } from "../deletions/delayed_deletions.ts";
+import { StoredWaits } from "../deletions/stored_waits.ts";
 
 const TOPICS_AT_ONCE = 256;
 const ENTRY_BYTES = 96;

@@ -7,11 +7,11 @@ import { counted } from "../../platform/text/counted.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { REFUSED_SESSIONS } from "../../storage/notes/broker_kinds.ts";
 import type { Context } from "../context.ts";
-import type { Sessions } from "../lifecycle/sessions.ts";
+import type { Sessions } from "./sessions.ts";
 import type { Session } from "../session/session.ts";
 import type { Subscriptions } from "../subscribing/subscribe.ts";
-import { type DelayedDeletions, DELETION_DELAY_MS } from "./delayed_deletions.ts";
-import { StoredWaits } from "./stored_waits.ts";
+import { type DelayedDeletions, DELETION_DELAY_MS } from "../deletions/delayed_deletions.ts";
+import { StoredWaits } from "../deletions/stored_waits.ts";
 
 export class RefusedSessions {
   readonly #waiting = new Set<Session>();
