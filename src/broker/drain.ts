@@ -20,6 +20,7 @@ export interface Flushable {
  */
 export class AckDrain {
   #dirty = new Set<Flushable>();
+  readonly #underWay = new Set<Flushable>();
   #armed = false;
   #failing = false;
   /** While it is retried, only its own success ends the failure. Another may have had nothing to write. */
@@ -37,8 +38,23 @@ export class AckDrain {
     this.#armed = true;
     this.timers.after(this.intervalMs, () => {
       this.#armed = false;
-      void this.flush("connected");
+      this.#flushIdle();
     });
+  }
+
+  /** On slow storage, another write for each interval would pile up in memory without end. */
+  #flushIdle(): void {
+    for (const flushable of [...this.#dirty]) {
+      if (this.#underWay.has(flushable)) continue;
+      this.#dirty.delete(flushable);
+      const write = this.#writeIfDirty(flushable, "connected");
+      if (write === undefined) continue;
+      this.#underWay.add(flushable);
+      void write.then(() => {
+        this.#underWay.delete(flushable);
+        if (this.#dirty.has(flushable)) this.add(flushable);
+      });
+    }
   }
 
   remove(flushable: Flushable): void {
@@ -50,12 +66,13 @@ export class AckDrain {
   async flush(priority: Priority): Promise<void> {
     const dirty = this.#dirty;
     this.#dirty = new Set();
-    const writes: Promise<void>[] = [];
-    for (const flushable of dirty) {
-      if (flushable.dirty) writes.push(this.write(flushable, priority));
-      else if (flushable === this.#lastFailed) this.#lastFailed = undefined;
-    }
-    await Promise.all(writes);
+    await Promise.all(Array.from(dirty, (flushable) => this.#writeIfDirty(flushable, priority)));
+  }
+
+  #writeIfDirty(flushable: Flushable, priority: Priority): Promise<void> | undefined {
+    if (flushable.dirty) return this.write(flushable, priority);
+    if (flushable === this.#lastFailed) this.#lastFailed = undefined;
+    return undefined;
   }
 
   /** Never rejects: a failed write is retried after the commit interval. */
