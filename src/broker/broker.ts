@@ -44,6 +44,7 @@ import type { Channel } from "./channels/channel.ts";
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
 import { Joins } from "./subscribing/joins.ts";
 import { ConsumerGroups } from "./channels/groups/consumer_groups.ts";
+import { StorageRoom } from "./room/storage_room.ts";
 import { OptionalSpace } from "./publishing/optional_space.ts";
 import { SystemTopics } from "./broadcast/system_topics.ts";
 import type { Presence } from "./presence/presence.ts";
@@ -134,12 +135,19 @@ export class Broker {
     this.shares = shares;
     this.groups = new ConsumerGroups(context, this.routes, shares, configuration.share);
     const { maxMessageSize, maxHeaderBytes } = configuration.limits;
-    const roomIn = (home: Provider) => {
+    const usableIn = (home: Provider) => {
       const maxBytes = configuration.storage.providers.get(home.name)?.maxBytes;
       // A provider refuses publishes when only the room for one largest message is left.
-      const usable = maxBytes && Math.max(1, maxBytes - maxMessageSize - maxHeaderBytes);
-      return new OptionalSpace(home, usable, context.clock);
+      return maxBytes && Math.max(1, maxBytes - maxMessageSize - maxHeaderBytes);
     };
+    const roomIn = (home: Provider) => new OptionalSpace(home, usableIn(home), context.clock);
+    context.bursts.room.useStorage(
+      new StorageRoom(
+        this.#sessionProvider,
+        usableIn(this.#sessionProvider),
+        () => void this.#broadcastLog.flush(),
+      ),
+    );
     this.peers = new Peers(
       context,
       configuration,
@@ -473,6 +481,7 @@ export class Broker {
     this.context.bursts.stopping = true;
     this.#sweeps.stop();
     for (const each of this.waiting.values()) each.stop();
+    this.context.bursts.room.stop();
     await step("broadcasts", () => this.publisher.direct.stop());
     await step("jobs", () => this.#stopQueues());
     await step("sessions", () => this.sessions.stop());

@@ -2,6 +2,7 @@ import type { Limits } from "../config/configuration.ts";
 import { Fifo } from "../platform/collections/fifo.ts";
 import type { Timer, Timers } from "../platform/time/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
+import type { RoomBorrower, RoomBudget } from "./room/budget.ts";
 
 /**
  * How many bytes a slow client may have to read before the broker sees any progress on its socket.
@@ -38,6 +39,8 @@ const RETURN_MS = { least: 30_000, most: 900_000 };
  */
 const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
+/** The part of `PLACE_BYTES` that a `Loan` itself holds. */
+const LOAN_PLACE_BYTES = 32;
 
 /**
  * Returns how many bytes a delivery queue may grow beyond its size limit while its client shows no
@@ -73,6 +76,11 @@ export interface Borrower {
    * limit.
    */
   readonly excess: number;
+  readonly isStored: boolean;
+  /** True if the oldest delivery has QoS 0. Fresh ones are worth more, so no room is borrowed for it. */
+  readonly oldestIsExpendable?: boolean;
+  /** Moves the limit by `bytes` of borrowed room, which are negative when it is returned. */
+  raiseLimit(bytes: number): void;
   /** Must call `Loan.taken`, which returns the freed memory to the shared pool. */
   dropOldest(): void;
 }
@@ -91,7 +99,7 @@ export class Bursts {
   /** A stop closes the connections itself, so it must not take their silence for a stall. */
   stopping = false;
 
-  constructor(readonly limits: Limits, readonly timers: Timers) {}
+  constructor(readonly limits: Limits, readonly timers: Timers, readonly room: RoomBudget) {}
 
   get bytes(): number {
     return this.#bytes;
@@ -121,11 +129,16 @@ export class Bursts {
   }
 }
 
-/** Enforces the size limit of one delivery queue. */
-export class Loan {
+/**
+ * Enforces the size limit of one delivery queue. What exceeds it is first `lent` by the pool for bursts.
+ * Only what would then be dropped is `borrowed` from the budget, which also serves absent clients. The
+ * pool is repaid first, so a queue takes no more of it than it would without the budget.
+ */
+export class Loan implements RoomBorrower {
   readonly #keys = new Fifo<BurstKey>();
   readonly #sizes = new Fifo<number>();
   #lent = 0;
+  #borrowed = 0;
   #largest = 0;
   #checkTimer: Timer | undefined;
   /**
@@ -141,6 +154,8 @@ export class Loan {
    * queue is back within the limit.
    */
   #restored: number | undefined;
+  /** True while the borrowed room is only what a start assumed, and may stand for a burst. */
+  #assumed = false;
 
   /** `overhead` is the extra bytes that each delivery counts towards the size limit. */
   constructor(
@@ -152,6 +167,18 @@ export class Loan {
 
   get lent(): number {
     return this.#lent;
+  }
+
+  get memoryBytes(): number {
+    return LOAN_PLACE_BYTES * this.#keys.length;
+  }
+
+  get borrowed(): number {
+    return this.#borrowed;
+  }
+
+  get isStored(): boolean {
+    return this.list.isStored;
   }
 
   /**
@@ -175,8 +202,18 @@ export class Loan {
    * or repeated restarts would let it grow without end.
    */
   restored(): void {
+    this.#borrowAgain();
     const { excess } = this.list;
     if (excess <= this.bursts.limits.burstBytes) this.#restored = Math.max(0, excess);
+  }
+
+  /** Lets the budget recall a restored queue's room. A queue far beyond the budget was a burst. */
+  #borrowAgain(): void {
+    const { list, bursts: { room, limits } } = this;
+    const bytes = Math.floor(Math.min(list.excess, room.mostForOne, room.left(list.isStored)));
+    if (bytes <= 0 || list.excess - bytes > limits.sessionQueueBytes) return;
+    this.#assumed = true;
+    this.#borrow(bytes);
   }
 
   /** Called when a delivery of `bytes` was added to a queue that is above its size limit. */
@@ -202,20 +239,61 @@ export class Loan {
   /** Called when the delivery queue has become shorter. */
   taken(): void {
     const { list } = this;
-    if (this.#restored !== undefined && list.excess <= 0) this.#restored = undefined;
+    if (this.#restored !== undefined && list.excess + this.#borrowed <= 0) {
+      this.#restored = undefined;
+    }
     while (this.#lent > 0) {
       const rest = this.#lent - this.#sizes.peek()! - this.overhead;
       if (rest < list.excess && this.#keys.length <= list.length) return;
       this.#repay();
     }
+    if (this.#borrowed === 0) return;
+    const unused = list.length === 0 ? this.#borrowed : Math.min(this.#borrowed, -list.excess);
+    if (unused > 0) this.#borrow(-unused);
   }
 
   /** The newest delivery is never dropped. */
   shrink(most: number): void {
+    if (this.#lent > most && this.#mayBorrow) {
+      while (this.#lent > most) this.#repay();
+      return this.#borrowRest();
+    }
     while (this.#lent > most) {
       if (this.list.length > 1 && this.list.excess > 0) this.list.dropOldest();
       else this.#repay();
     }
+  }
+
+  recall(most: number): void {
+    if (this.#borrowed <= most) return;
+    const { list } = this;
+    const ofBurst = Math.max(list.excess, this.#lent);
+    this.#borrow(most - this.#borrowed);
+    if (this.#assumed && (this.reader.connected || this.#lent > 0)) return;
+    while (list.excess > ofBurst && list.length > 1) list.dropOldest();
+  }
+
+  get #mayBorrow(): boolean {
+    const { list, bursts: { room } } = this;
+    return room.mostForOne > 0 && !list.oldestIsExpendable &&
+      (!list.isStored || room.storedSize > 0);
+  }
+
+  /** Borrows room for all that neither the limit nor the pool covers. */
+  #borrowRest(): void {
+    const { room } = this.bursts;
+    const missing = this.list.excess - this.#lent;
+    this.#assumed = false;
+    if (missing <= 0) return;
+    this.#borrow(missing);
+    this.recall(room.mostForOne);
+    room.makeRoom();
+  }
+
+  #borrow(bytes: number): void {
+    this.#borrowed += bytes;
+    this.list.raiseLimit(bytes);
+    this.bursts.room.count(this, bytes);
   }
 
   #repay(): void {
@@ -230,6 +308,7 @@ export class Loan {
   }
 
   #enforceLimit(): void {
+    if (this.#mayBorrow) return this.#borrowRest();
     const { list } = this;
     while (list.excess > 0 && list.length > 1) list.dropOldest();
   }

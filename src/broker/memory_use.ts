@@ -13,7 +13,7 @@ import type { Route } from "./routes.ts";
 /** This and the next constants are the names under which memory statistics count each use. */
 const SESSIONS = "sessions";
 const CONNECTIONS = "connections";
-const DELIVERIES = "deliveries";
+export const DELIVERIES = "deliveries";
 export const UNFINISHED_PACKETS = "unfinished_packets";
 export const MEMORY_STORAGE = "memory_storage";
 const PUBLISHES = "publishes";
@@ -43,7 +43,7 @@ interface MeasuredSession extends SessionOwner {
   readonly link: { readonly buffered: number } | undefined;
 }
 
-/** `waitingBytes` returns the size of the messages that wait in memory for a session. */
+/** `waitingBytes` returns the memory of a session's window and queues, also while it is offline. */
 export function countSessions<S extends MeasuredSession>(
   sessions: { values(): Iterable<S> },
   waitingBytes: (session: S) => number,
@@ -55,9 +55,8 @@ export function countSessions<S extends MeasuredSession>(
     measure(report) {
       for (const session of sessions.values()) {
         const { link, clientId } = session;
-        if (link === undefined) continue;
         // A closing connection reports Infinity, so that it gets no more deliveries.
-        const unsent = link.buffered === Infinity ? 0 : link.buffered;
+        const unsent = link === undefined || link.buffered === Infinity ? 0 : link.buffered;
         report(unsent + waitingBytes(session), "client", clientId);
       }
     },

@@ -1,4 +1,5 @@
 import { Bursts } from "../broker/bursts.ts";
+import { RoomBudget } from "../broker/room/budget.ts";
 import type { Context } from "../broker/context.ts";
 import { Counters } from "../broker/diagnostics/counters.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
@@ -61,7 +62,7 @@ export function coreContext({ limits, session, mqtt }: Configuration, outside: O
     skipPerFilter: session.skipPerFilter,
     resumeAtFloor: session.resumeAtFloor,
     ackCommitIntervalMs: session.ackCommitIntervalMs,
-    bursts: new Bursts(limits, timers),
+    bursts: new Bursts(limits, timers, new RoomBudget(limits, timers, clock)),
     drain: new AckDrain(session.ackCommitIntervalMs, timers, log),
   };
 }

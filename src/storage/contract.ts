@@ -152,6 +152,10 @@ export interface Provider {
   ingest(): IngestStore;
   /** Never throws. Success or failure is passed to `entry.settled`. */
   submit(entry: PublishEntry): void;
+  /** Called at the beginning of each `submit`. It must not use the provider. */
+  onSubmit?: (() => void) | undefined;
+  /** The free space of the disk, about a second ago. Only SQLite knows it. */
+  readonly freeDiskBytes?: number;
   /**
    * Commits the waiting publishes now, without waiting for the end of `publish_commit_interval`. It
    * is undefined if this storage has no such interval.

@@ -5,6 +5,7 @@ import { shedAtOnce, shedForRoom } from "../session/shed.ts";
 import { ENTRY_BYTES } from "../session/window.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
+import { memory } from "../../platform/memory/account.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 import { type LogReader, logReaders, memoryFallbacks } from "./log_reader.ts";
@@ -22,19 +23,18 @@ import {
 /** The `filterVersion` of a message that was queued before a back end had decided its topic. */
 const UNCHECKED = -1;
 
-class QueuedDelivery extends Outgoing {
-  constructor(
-    { message, bytes }: Outgoing,
-    readonly grant: SubscriptionGrant,
-    readonly qos: QoS,
-    /** The version of the subscriptions and rights that were checked when it was queued. */
-    readonly filterVersion: number,
-    /** The session's stored messages below this offset are older than this one. */
-    readonly logEnd: Offset,
-  ) {
-    super(message, 0, bytes);
-  }
+/** It is no `Outgoing`, which takes twice the memory. */
+interface QueuedDelivery extends Pick<Outgoing, "message" | "bytes" | "atOnce"> {
+  readonly grant: SubscriptionGrant;
+  readonly qos: QoS;
+  /** The version of the subscriptions and rights that were checked when it was queued. */
+  readonly filterVersion: number;
+  /** The session's stored messages below this offset are older than this one. */
+  readonly logEnd: Offset;
 }
+
+/** The memory of a `QueuedDelivery`, without its message. */
+const QUEUED_BYTES = 100;
 
 /**
  * A point in the sequence of messages for one session. It has two parts, because the session has
@@ -193,13 +193,29 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
       return shedAtOnce(session, message.topic, context);
     }
     const filterVersion = right === "undecided" ? UNCHECKED : session.filterVersion;
-    const queued = new QueuedDelivery(outgoing, grant, qos, filterVersion, this.#logEnd);
-    queued.atOnce = arrivesAtOnce(session, message, qos, this.length);
-    this.#waiting.push(queued);
+    const atOnce = arrivesAtOnce(session, message, qos, this.length);
+    memory.grew(QUEUED_BYTES);
+    this.#waiting.push({ message, bytes, atOnce, grant, qos, filterVersion, logEnd: this.#logEnd });
     this.#charge(charged);
     if (this.length === 1) this.#moved();
     if (this.excess > 0) loan.added(message, bytes);
     session.outbox.wait(this);
+  }
+
+  get isStored(): boolean {
+    return false;
+  }
+
+  measure(): number {
+    return QUEUED_BYTES * this.length + (this.#loan?.memoryBytes ?? 0);
+  }
+
+  get oldestIsExpendable(): boolean {
+    return this.#waiting.peek()?.qos === 0;
+  }
+
+  raiseLimit(bytes: number): void {
+    this.session.outbox.borrowedBytes += bytes;
   }
 
   dropOldest(): void {
@@ -231,12 +247,14 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
       if (!this.#isDue(message, logEnd) || !hasRoom(this, session, qos, bytes)) {
         return session.outbox.park(this);
       }
-      queued.permitted = queued.filterVersion === session.filterVersion;
-      const grant = queued.permitted ? queued.grant : this.#grantNow(queued);
-      const verdict = grant === undefined ? "skip" : admit(this, session, queued, grant);
+      const outgoing = new Outgoing(message, 0, bytes);
+      outgoing.atOnce = queued.atOnce;
+      outgoing.permitted = queued.filterVersion === session.filterVersion;
+      const grant = outgoing.permitted ? queued.grant : this.#grantNow(queued);
+      const verdict = grant === undefined ? "skip" : admit(this, session, outgoing, grant);
       if (verdict === "undecided" || verdict === "full") return session.outbox.park(this);
       this.#take();
-      if (verdict === "send") send(this, session, queued, grant!);
+      if (verdict === "send") send(this, session, outgoing, grant!);
     }
     if (this.length > 0) session.outbox.wait(this);
   }

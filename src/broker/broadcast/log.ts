@@ -1,4 +1,5 @@
 import { errorText } from "../../platform/log/log.ts";
+import { memory } from "../../platform/memory/account.ts";
 import type { AppendStore, Priority, SessionStore } from "../../storage/contract.ts";
 import {
   type BorrowedMessage,
@@ -11,7 +12,7 @@ import { isSharedPayload } from "../../storage/logs/shared_payload.ts";
 import { Tail } from "../tail.ts";
 import type { Context } from "../context.ts";
 import { isOnlyForNow } from "../session/delivery.ts";
-import type { Owed } from "./owed.ts";
+import { type Owed, OWED_PLACE_BYTES } from "./owed.ts";
 import { SharedPayloads } from "./shared_payloads.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
@@ -133,6 +134,7 @@ export class BroadcastLog implements Flushable {
     const onlyForNow = isOnlyForNow(message) ? ownedMessage(message) : undefined;
     this.#owers.set(offset, recipients.length);
     for (const recipient of recipients) recipient.owe(owed, onlyForNow);
+    memory.grew(recipients.length * OWED_PLACE_BYTES);
   }
 
   #committed(offset: Offset, message: BorrowedMessage, bytes = recordSize(message)): void {

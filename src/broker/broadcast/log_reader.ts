@@ -82,6 +82,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     return this.#owed.length;
   }
 
+  get bytes(): number {
+    return this.#owed.bytes;
+  }
+
   get excess(): number {
     return this.session.outbox.excess;
   }
@@ -144,6 +148,18 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   pass(owed: Owed): void {
     if (this.#closed) this.broadcastLog.settle(owed.offset);
     else this.#release(owed);
+  }
+
+  get isStored(): boolean {
+    return true;
+  }
+
+  measure(): number {
+    return this.#owed.measure() + (this.#loan?.memoryBytes ?? 0);
+  }
+
+  raiseLimit(bytes: number): void {
+    this.session.outbox.borrowedBytes += bytes;
   }
 
   dropOldest(): void {

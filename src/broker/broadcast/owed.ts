@@ -1,5 +1,6 @@
 import type { Offset } from "../../storage/record.ts";
 import type { EvictedOffsets } from "../drops/evictions.ts";
+import { holdersOf, isBoundary, releasePiece, sharePiece } from "./shared_pieces.ts";
 
 /** A stored message that is queued for a recipient and not yet in flight. */
 export interface Owed {
@@ -7,11 +8,11 @@ export interface Owed {
   readonly bytes: number;
 }
 
-/** The estimated memory overhead of a pending message in bytes. */
+/** What a pending message counts towards the limit of its queue, beyond its size. */
 export const OWED_BYTES = 80;
 
-/** The number of messages in one chunk of a queue. */
-const PIECE = 64;
+/** The memory of one place in an `OwedList`, unless it is shared. */
+export const OWED_PLACE_BYTES = 20;
 
 /** All empty queues share this array, so it must stay empty. */
 const NO_PIECES: number[][] = [];
@@ -22,7 +23,7 @@ const NO_PIECES: number[][] = [];
  * One message may be queued for thousands of sessions, so all their queues grow at once. To keep
  * that cheap, a queue holds only numbers (alternating offset and size), which the garbage collector
  * does not have to trace. The numbers are kept in chunks, so that growing never copies the whole
- * queue.
+ * queue. Equal queues share all chunks but the last.
  */
 export class OwedList {
   #pieces = NO_PIECES;
@@ -40,6 +41,13 @@ export class OwedList {
     return this.#bytes;
   }
 
+  /** Estimates its memory, with its part of each shared chunk. */
+  measure(): number {
+    let places = this.#pieces.length;
+    for (const piece of this.#pieces) places += piece.length / 2 / holdersOf(piece);
+    return OWED_PLACE_BYTES * places;
+  }
+
   get first(): Owed | undefined {
     if (this.#length === 0) return undefined;
     const piece = this.#pieces[0];
@@ -55,8 +63,10 @@ export class OwedList {
     const last = this.#length === 0 ? undefined : this.#pieces[this.#pieces.length - 1];
     if (last === undefined) this.#pieces = [[offset, bytes]];
     else if (last[last.length - 2] > offset) return this.insert(owed);
-    else if (last.length >= 2 * PIECE) this.#pieces.push([offset, bytes]);
-    else last.push(offset, bytes);
+    else if (isBoundary(last, offset)) {
+      this.#pieces[this.#pieces.length - 1] = sharePiece(last, offset);
+      this.#pieces.push([offset, bytes]);
+    } else last.push(offset, bytes);
     this.#length++;
     this.#bytes += charged(owed);
   }
@@ -69,6 +79,7 @@ export class OwedList {
     this.#length--;
     this.#bytes -= charged(owed);
     if (this.#head >= piece.length) {
+      releasePiece(piece);
       if (this.#length === 0) this.#pieces = NO_PIECES;
       else this.#pieces.shift();
       this.#head = 0;
@@ -88,7 +99,9 @@ export class OwedList {
       if (i > 0 && piece[first] > offset) continue;
       let at = piece.length;
       while (at > first && piece[at - 2] > offset) at -= 2;
-      piece.splice(at, 0, offset, bytes);
+      if (holdersOf(piece) === 1) piece.splice(at, 0, offset, bytes);
+      else this.#pieces[i] = piece.toSpliced(at, 0, offset, bytes);
+      releasePiece(piece);
       this.#length++;
       this.#bytes += charged(owed);
       return;

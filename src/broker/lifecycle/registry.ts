@@ -42,10 +42,12 @@ export class SessionRegistry {
 
   /** Creates a session without adding it to the registry. */
   make(clientId: string, user: string): Session {
+    const { room } = this.context.bursts;
     const session = new Session({
       clientId,
       user,
       queueBytes: this.context.limits.sessionQueueBytes,
+      room: room.hasLargeQueues ? room : undefined,
     });
     openLiveQueue(session, this.context);
     return session;
@@ -57,6 +59,7 @@ export class SessionRegistry {
   }
 
   release(session: Session): void {
+    session.outbox.window.leaveBudget();
     this.#byUser?.delete(session);
     if (this.#held.get(session.clientId) !== session) return;
     this.#held.delete(session.clientId);

@@ -3,8 +3,17 @@ import { Reason } from "../refusals/reason.ts";
 import type { AckDelay } from "./ack_delay.ts";
 import type { BorrowedDelivery, ClientLink, CloseReason } from "./link.ts";
 import { pumpQueue } from "./pump_queue.ts";
-import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
+import {
+  ASSURED_ENTRIES,
+  ENTRY_BYTES,
+  Window,
+  type WindowEntry,
+  type WindowSource,
+} from "./window.ts";
 import type { BurstReader } from "../bursts.ts";
+import { Batches } from "../room/batches.ts";
+import type { RoomBudget } from "../room/budget.ts";
+import type { Lifetime } from "./lifetime.ts";
 
 export interface DeliverySource {
   /** True if the source shares the room for stored in-flight rows with the broadcast log. */
@@ -35,6 +44,15 @@ export const QUANTUM = 64;
 
 /** A congested socket gets no more PUBLISH packets, but other packets are still sent. */
 const CONGESTED_BYTES = 256 * 1024;
+
+/**
+ * A window takes further entries while those of all windows need less than this part of the memory.
+ * Silent clients never return theirs, so some is kept for the clients that acknowledge.
+ */
+const MEMORY_FOR_ENTRIES = { anybody: 1 / 32, answering: 2 / 32, batches: 3 / 32 };
+
+/** Windows may borrow this part of the budget. */
+const BUDGET_FOR_WINDOWS = 1 / 2;
 
 /**
  * The sending side of a session. It does not know the client's identity, subscriptions or session
@@ -68,9 +86,17 @@ export class Outbox implements BurstReader {
   afterSending: (() => void) | undefined;
   /** Set for a connection whose acknowledgements a publisher may wait for. */
   ackDelay: AckDelay | undefined;
+  /** The room that the session's queues have borrowed beyond `queueBytes`. */
+  borrowedBytes = 0;
+  /** Set once the connection's window has been full, if it could grow. */
+  #batches: Batches | undefined;
 
-  constructor(readonly queueBytes: number) {
-    this.window = new Window(queueBytes / 2);
+  constructor(
+    readonly queueBytes: number,
+    private readonly lifetime: Pick<Lifetime, "lastConnection">,
+    private readonly room?: RoomBudget,
+  ) {
+    this.window = new Window(queueBytes / 2, room);
     this.#congestedBytes = Math.min(CONGESTED_BYTES, queueBytes / 2);
   }
 
@@ -92,7 +118,8 @@ export class Outbox implements BurstReader {
   }
 
   get excess(): number {
-    return this.#waitingBytes + this.window.bytes - this.queueBytes;
+    const { bytes, borrowed } = this.window;
+    return this.#waitingBytes + bytes - borrowed - this.queueBytes - this.borrowedBytes;
   }
 
   get connected(): boolean {
@@ -240,10 +267,30 @@ export class Outbox implements BurstReader {
     return this.#link !== undefined && this.#link.buffered < this.#congestedBytes;
   }
 
-  /** `bytes` is the size of the message plus the caller's own memory overhead for it. */
-  fits(bytes: number): boolean {
-    this.#hasFitted = this.window.fits(bytes + ENTRY_BYTES);
+  /**
+   * @param bytes the size of the message plus the caller's own memory overhead for it
+   * @param isStored true if the broadcast log must keep the message while it is in flight
+   */
+  fits(bytes: number, isStored = false): boolean {
+    this.#hasFitted = this.#fits(bytes + ENTRY_BYTES, isStored);
     return this.#hasFitted;
+  }
+
+  #fits(bytes: number, isStored: boolean): boolean {
+    const { window, room } = this;
+    const withinLimit = window.fits(bytes);
+    if (room === undefined || withinLimit && window.size < ASSURED_ENTRIES) return withinLimit;
+    if (!withinLimit && !(room.lends && window.open)) return false;
+    const used = room.windowEntries * ENTRY_BYTES / room.memoryLimit;
+    const { anybody, answering, batches } = MEMORY_FOR_ENTRIES;
+    if (withinLimit && used < (this.#answers > 0 ? answering : anybody)) return true;
+    this.#batches ??= new Batches(1_000 * (this.lifetime.lastConnection?.keepAlive || Infinity));
+    if (used < batches && this.#batches.allows(window.size + 1, window.bytes + bytes)) {
+      const size = isStored ? Math.min(room.size, room.storedSize) : room.size;
+      if (withinLimit || room.windowBytes + bytes <= BUDGET_FOR_WINDOWS * size) return true;
+    }
+    this.#batches.full(room.clock.monotonic());
+    return false;
   }
 
   /** True if the window had no room for the message that was last offered, or has none at all. */
@@ -385,6 +432,7 @@ export class Outbox implements BurstReader {
 
   #finish(entry: WindowEntry, refused = false): void {
     this.#answers++;
+    this.#batches?.acknowledged(this.window, this.room!.clock.monotonic());
     this.window.remove(entry);
     this.ackDelay?.acknowledged(entry);
     entry.source.acknowledged?.(entry, refused);
@@ -479,6 +527,7 @@ export class Outbox implements BurstReader {
   detach(lost = false): void {
     this.#link = undefined;
     this.ackDelay = undefined;
+    this.#batches = undefined;
     this.#resends = undefined;
     this.#waiting = undefined;
     this.window.detach();

@@ -169,7 +169,7 @@ export function hasRoom(source: MessageSource, session: Session, qos: QoS, bytes
     return session.link!.buffered < source.context.limits.sessionQueueBytes && outbox.resent();
   }
   if (!outbox.canSend()) return false;
-  if (qos > 0) return outbox.fits(bytes);
+  if (qos > 0) return outbox.fits(bytes, source.channel === undefined && session.durable);
   // QoS 0 needs no place in the window, but must not overtake a delivery that has one.
   if (source.kind === "share" ? session.openRows?.storing : source.storing) return false;
   return source.channel === undefined || outbox.resent();

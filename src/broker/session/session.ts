@@ -9,6 +9,7 @@ import type { SubscriptionList } from "./packed_subscriptions.ts";
 import { emptySlots } from "./slot.ts";
 import { RowWriter } from "./row_writer.ts";
 import type { StoredQueue } from "./log_rows.ts";
+import type { RoomBudget } from "../room/budget.ts";
 
 export type { SubscriptionGrant } from "./filters.ts";
 
@@ -17,6 +18,7 @@ interface SessionOptions {
   /** The authenticated user name, or empty for an anonymous client. */
   readonly user: string;
   readonly queueBytes: number;
+  readonly room?: RoomBudget | undefined;
 }
 
 /**
@@ -41,7 +43,7 @@ export class Session {
   constructor(options: SessionOptions) {
     this.clientId = options.clientId;
     this.#user = options.user;
-    this.outbox = new Outbox(options.queueBytes);
+    this.outbox = new Outbox(options.queueBytes, this.lifetime, options.room);
   }
 
   get link(): ClientLink | undefined {

@@ -1,6 +1,7 @@
 import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import type { InFlight } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
+import type { RoomBudget } from "../room/budget.ts";
 import type { Delivery } from "./link.ts";
 
 /** Synchronous callbacks to the object that supplied a QoS 1 or 2 delivery. */
@@ -131,6 +132,9 @@ export function restoredEntry(
   return entry;
 }
 
+/** A window may have so many entries whatever the others hold. mosquitto allows 20. */
+export const ASSURED_ENTRIES = 64;
+
 const FEWEST_PLACES = 8;
 /**
  * When a session's last in-flight delivery finishes, the array that held the deliveries is kept for
@@ -144,7 +148,8 @@ const NOWHERE: Places = [undefined];
 
 /**
  * The window is limited by the client's Receive Maximum and by half of
- * `limits.session_queue_bytes`, and it is kept across connections.
+ * `limits.session_queue_bytes`, and it is kept across connections. It reports to the budget what it
+ * holds beyond that half, or beyond `ASSURED_ENTRIES`. `Outbox.fits` decides whether it may.
  *
  * Entries are held in an array that is indexed by the low bits of the packet identifier. That works
  * because identifiers are assigned in order and acknowledged nearly in order. A Map would create
@@ -165,8 +170,30 @@ export class Window {
   #order = 0;
   #inFlight = 0;
   #receiveMaximum = LARGEST_PACKET_ID;
+  #reportedEntries = 0;
+  #reportedBytes = 0;
 
-  constructor(private readonly maximumBytes: number) {}
+  constructor(private readonly maximumBytes: number, private room?: RoomBudget) {}
+
+  /** The bytes by which it has grown for a client that acknowledges in batches. */
+  get borrowed(): number {
+    const beyond = this.#bytes - this.#withheldBytes - this.maximumBytes;
+    return beyond > 0 && this.#size - this.#withheld > 1 && this.room?.lends ? beyond : 0;
+  }
+
+  #report(entries = Math.max(0, this.#size - ASSURED_ENTRIES), bytes = this.borrowed): void {
+    const room = this.room!;
+    room.windowEntries += entries - this.#reportedEntries;
+    room.windowBytes += bytes - this.#reportedBytes;
+    this.#reportedEntries = entries;
+    this.#reportedBytes = bytes;
+  }
+
+  /** Call it when the session ends. */
+  leaveBudget(): void {
+    if (this.room !== undefined) this.#report(0, 0);
+    this.room = undefined;
+  }
 
   get size(): number {
     return this.#size;
@@ -248,6 +275,7 @@ export class Window {
     entry.order = this.#order++;
     this.#bytes += entry.bytes;
     if (entry.inFlight) this.#inFlight++;
+    if (this.room !== undefined) this.#report();
   }
 
   /** At 65,536 slots, every identifier has its own slot. */
@@ -278,6 +306,7 @@ export class Window {
     this.#bytes -= entry.bytes;
     if (entry.inFlight) this.#inFlight--;
     entry.inFlight = false;
+    if (this.room !== undefined) this.#report();
     if (this.#size === 0 && this.#places.length > KEPT_PLACES) this.#places = NOWHERE;
   }
 

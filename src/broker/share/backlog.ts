@@ -66,6 +66,7 @@ export class Backlog implements Flushable, Borrower {
   #dirty = false;
   readonly #writes = new Serial();
   readonly #loan: Loan;
+  #borrowed = 0;
   #timer: Timer | undefined;
   readonly #pages: LogPages;
   /** The queued messages that are only for now, and that a member could take when they arrived. */
@@ -93,7 +94,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   get excess(): number {
-    return this.bytes - this.context.limits.sessionQueueBytes;
+    return this.bytes - this.context.limits.sessionQueueBytes - this.#borrowed;
   }
 
   get bytes(): number {
@@ -153,6 +154,18 @@ export class Backlog implements Flushable, Borrower {
   #added({ offset, bytes }: Owed): void {
     this.#note(offset, this.context.clock.monotonic());
     if (this.excess > 0) this.#loan.added(offset, bytes);
+  }
+
+  get isStored(): boolean {
+    return true;
+  }
+
+  measure(): number {
+    return this.#owed.measure() + this.#returned.measure() + this.#loan.memoryBytes;
+  }
+
+  raiseLimit(bytes: number): void {
+    this.#borrowed += bytes;
   }
 
   dropOldest(): void {

@@ -128,6 +128,10 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     return this.backlog.length * OWED_BYTES + this.#live.bytes;
   }
 
+  get queues(): readonly [Backlog, LiveBacklog] {
+    return [this.backlog, this.#live];
+  }
+
   get connected(): boolean {
     return this.members.all.some(({ session }) => session.outbox.connected);
   }

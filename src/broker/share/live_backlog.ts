@@ -5,11 +5,15 @@ import type { Context } from "../context.ts";
 import { ENTRY_BYTES } from "../session/window.ts";
 import type { Outgoing } from "../session/outgoing.ts";
 
+/** The memory of an `Outgoing` in a queue, without its message. */
+const OUTGOING_BYTES = 150;
+
 /** A group's in-memory queue, for the messages that need no storage, such as those at QoS 0. */
 export class LiveBacklog implements Borrower {
   readonly #waiting = new Fifo<Outgoing>();
   #bytes = 0;
   readonly #loan: Loan;
+  #borrowed = 0;
 
   constructor(
     private readonly group: BurstReader & {
@@ -31,7 +35,7 @@ export class LiveBacklog implements Borrower {
   }
 
   get excess(): number {
-    return this.#bytes - this.context.limits.sessionQueueBytes;
+    return this.#bytes - this.context.limits.sessionQueueBytes - this.#borrowed;
   }
 
   get first(): Outgoing | undefined {
@@ -60,6 +64,22 @@ export class LiveBacklog implements Borrower {
   shift(): void {
     this.#bytes -= this.#waiting.shift()!.bytes + ENTRY_BYTES;
     this.#loan.taken();
+  }
+
+  get isStored(): boolean {
+    return false;
+  }
+
+  measure(): number {
+    return OUTGOING_BYTES * this.length + this.#loan.memoryBytes;
+  }
+
+  get oldestIsExpendable(): boolean {
+    return this.first?.message.qos === 0;
+  }
+
+  raiseLimit(bytes: number): void {
+    this.#borrowed += bytes;
   }
 
   dropOldest(): void {

@@ -1,6 +1,6 @@
 /** The configuration keys of `broker.limits`, which limit the resources that clients can use. */
 import type { Key } from "./key.ts";
-import { block, count, milliseconds, seconds, size } from "./kinds.ts";
+import { block, count, flag, milliseconds, OFF_BY_DEFAULT, seconds, size } from "./kinds.ts";
 import { readSize, writeSize } from "../values/units.ts";
 
 /**
@@ -190,6 +190,17 @@ export const LIMIT_KEYS = [
     doc: "The size of the queue of each session or shared subscription that is offline or not " +
       "reading. When the queue is full, the broker drops its oldest message. Raise it if clients " +
       "miss messages while they are away.",
+  },
+  {
+    path: "broker.limits.borrow_queue_room",
+    kind: flag,
+    default: OFF_BY_DEFAULT,
+    default2027: {
+      says: "`true`, unless you set session_queue_bytes",
+      of: (_near, _root, _name, _text, isWritten) => String(!isWritten("session_queue_bytes")),
+    },
+    doc: "Whether a full queue, and the window of a client that acknowledges in batches, may " +
+      "[grow to 16 MiB](limits.md#queues-and-windows) while memory and storage have room to spare.",
   },
   {
     path: "broker.limits.burst_bytes",

@@ -60,6 +60,7 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "dropped a QoS 2 publish whose PUBREL did not come",
   "dropped a dead letter of an AMQP queue that no queue takes",
   "freed memory could not be returned to the system",
+  "memory is nearly full: the longest queues lose their oldest messages",
   "moved a record of a group to the dead-letter channel",
   "presence events were dropped; make room in storage or memory",
   "presence waits for its storage; it is tried again every second",

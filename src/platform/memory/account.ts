@@ -327,6 +327,15 @@ export class MemoryAccount {
     return this.#level >= SHORT;
   }
 
+  get slowing(): boolean {
+    return this.#level >= SLOWING;
+  }
+
+  /** The bytes that the process may use, within the limit and the heap. */
+  get capacity(): number {
+    return this.#gauge?.capacity ?? Infinity;
+  }
+
   get full(): boolean {
     return this.#level === FULL;
   }
@@ -415,6 +424,7 @@ export class MemoryAccount {
     this.#chooseAt = began + Math.max(MEASURE_EVERY_MS / 5, 20 * (clock.monotonic() - began));
     // The caller may be in the middle of writing to a connection that a holder would close.
     if (this.#level >= REFUSING) this.#options!.timers.after(0, () => this.#giveUp());
+    this.#options!.timers.after(0, () => this.#holders.forEach((holder) => holder.shrink?.()));
     const counted = holdings.holders.reduce((sum, { bytes }) => sum + bytes, 0);
     // Memory that the holders have given up is garbage until a cleanup runs.
     if (counted < this.#counted - 2 * leastBytes) gauge.cleanSoon();

@@ -32,6 +32,11 @@ export interface MemoryHolder {
    * memory. Otherwise a stalled client could keep its memory forever.
    */
   giveUp?(): void;
+  /**
+   * Returns what was granted only while memory was plentiful. The broker calls this regularly from
+   * the state `slowing` on, so that nobody need be refused for it.
+   */
+  shrink?(): void;
 }
 
 interface OwnerBytes {

@@ -1,7 +1,10 @@
 /** Enforces the broker's memory limit, and logs when the broker comes near that limit. */
 import { liveQueues } from "../../broker/broadcast/live_queue.ts";
+import { logReaders } from "../../broker/broadcast/log_reader.ts";
+import { USUAL_QUEUE_BYTES } from "../../broker/room/budget.ts";
+import { type DeliveryQueue, shortenQueues } from "../../broker/room/long_queues.ts";
 import type { Broker } from "../../broker/broker.ts";
-import { countSessions, MEMORY_STORAGE } from "../../broker/memory_use.ts";
+import { countSessions, DELIVERIES, MEMORY_STORAGE } from "../../broker/memory_use.ts";
 import { BROADCAST_LOG } from "../../storage/contract.ts";
 import { recordSize } from "../../storage/record.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
@@ -13,6 +16,7 @@ import { defaultMemoryLimit, processMemory } from "../../platform/memory/process
 const GROUP_BYTES = 3_000;
 const GROUP_READER_BYTES = 4_000;
 const JOB_BYTES = 500;
+const LOGGED_MESSAGE_BYTES = 50;
 
 /** How long memory use must stay low before the broker logs that a memory shortage is over. */
 const RECOVERED_MS = 1_000;
@@ -29,6 +33,7 @@ export async function limitMemory(
   countHolders(broker);
   countGroups(broker);
   countJobs(broker);
+  boundQueues(broker);
   const limit = limits.memory ?? defaultMemoryLimit();
   await memory.enforce({
     limit,
@@ -44,7 +49,9 @@ export async function limitMemory(
 function countHolders(broker: Broker): void {
   countSessions(
     broker.sessions,
-    (session) => session.outbox.window.bytes + (liveQueues.of(session)?.bytes ?? 0),
+    (session) =>
+      session.outbox.window.bytes + (liveQueues.of(session)?.bytes ?? 0) +
+      (logReaders.of(session)?.measure() ?? 0),
   );
   for (const provider of broker.providers.values()) {
     memory.add({
@@ -70,6 +77,31 @@ function countHolders(broker: Broker): void {
     measure: (report) => logs().forEach(({ tail, name }) => report(tail.bytes, "channel", name)),
     drop: () => logs().forEach(({ tail }) => tail.clear()),
   });
+}
+
+function boundQueues(broker: Broker): void {
+  const { log, bursts: { room } } = broker.context;
+  memory.add({
+    name: DELIVERIES,
+    measure: (report) => report(LOGGED_MESSAGE_BYTES * broker.logLength, "broker", DELIVERIES),
+    shrink() {
+      room.makeRoom();
+      if (!room.hasLargeQueues) return;
+      const deliveries = shortenQueues(queuesOf(broker), memory.capacity);
+      if (deliveries === 0) return;
+      log.warn("memory is nearly full: the longest queues lose their oldest messages", {
+        deliveries,
+      });
+    },
+  });
+}
+
+function* queuesOf({ sessions, shares }: Broker): Generator<DeliveryQueue> {
+  for (const session of sessions.values()) {
+    if (session.outbox.waitingBytes <= USUAL_QUEUE_BYTES) continue;
+    yield* [logReaders.of(session), liveQueues.of(session)].filter((queue) => queue !== undefined);
+  }
+  for (const group of shares.values()) yield* group.queues;
 }
 
 function countGroups({ shares, groups }: Broker): void {

@@ -319,7 +319,10 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     return this.deps;
   }
 
+  onSubmit: (() => void) | undefined;
+
   submit(entry: PublishEntry): void {
+    this.onSubmit?.();
     this.writeWatcher?.submitted(entry.bytes);
     this.opened().writes.submit(entry);
   }

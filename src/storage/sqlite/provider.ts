@@ -487,6 +487,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return { ...super.statistics(), failedChecksums: this.#failedChecksums };
   }
 
+  get freeDiskBytes(): number {
+    return this.opened().spaceWatch.available;
+  }
+
   protected measure(): Measured {
     const { flusher, watch } = this.opened();
     return {

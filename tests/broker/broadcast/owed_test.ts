@@ -58,3 +58,19 @@ Deno.test("what is owed is taken in order, however it came and went", () => {
     assert.deepEqual(list.values(), expected);
   }
 });
+
+Deno.test("equal lists share their memory wherever they began, and still change apart", () => {
+  const lists = Array.from({ length: 20 }, () => new OwedList());
+  const offsets = Array.from({ length: 5_000 }, (_, n) => 2 * n);
+  for (const [n, offset] of offsets.entries()) {
+    for (const list of lists.slice(0, n + 1)) list.push({ offset, bytes: BYTES });
+  }
+  const alone = listOf(...offsets).measure();
+  assert.ok(lists.reduce((sum, list) => sum + list.measure(), 0) < 3 * alone);
+  const [first, second] = lists;
+  second.insert({ offset: 5_001, bytes: BYTES });
+  assert.deepEqual([...second.offsets()], [...offsets.slice(1), 5_001].sort((a, b) => a - b));
+  for (const list of lists.slice(1)) while (list.length > 0) list.shift();
+  assert.deepEqual([...first.offsets()], offsets);
+  assert.equal(first.measure(), alone);
+});
