@@ -29,7 +29,13 @@ async function publish(writer: WireClient, topic: string): Promise<number> {
   return 1_000 * MESSAGES / (performance.now() - began);
 }
 
-async function read(reader: WireClient, progress: { received: number }): Promise<void> {
+interface Progress {
+  received: number;
+  /** After the measurement, the reader acknowledges the rest at once. */
+  hurries: boolean;
+}
+
+async function read(reader: WireClient, progress: Progress): Promise<void> {
   const decoder = new TextDecoder();
   const open = [];
   const flush = () => acknowledge(reader, open.splice(0));
@@ -37,7 +43,7 @@ async function read(reader: WireClient, progress: { received: number }): Promise
   while (progress.received < MESSAGES) {
     for (const packet of await reader.some()) {
       assert.equal(Number(decoder.decode(packet.payload)), progress.received++);
-      if (open.push(packet) >= BATCH) await flush();
+      if (open.push(packet) >= BATCH || progress.hurries) await flush();
     }
   }
   clearInterval(timer);
@@ -52,11 +58,12 @@ for (const [name, topic] of [["ordinary", "readings/a"], ["in an `append` channe
   using reader = await WireClient.connected(broker.port, telegraf);
   using writer = await WireClient.connected(broker.port);
   await subscribed(reader, topic);
-  const progress = { received: 0 };
+  const progress = { received: 0, hurries: false };
   const reading = read(reader, progress);
   const rate = await publish(writer, topic);
   const behind = MESSAGES - progress.received;
   console.log(`| ${name} | ${Math.round(rate)} | ${behind} |`);
-  if (!SMOKE) assert.ok(behind <= 2 * BATCH, "the reader has not kept up");
+  if (!SMOKE && behind > 2 * BATCH) Deno.exitCode = 1;
+  progress.hurries = true;
   await reading;
 }
