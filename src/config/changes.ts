@@ -1,6 +1,7 @@
 /** Compares two configurations key by key, to find the changes that a reload cannot apply. */
 import { isDeepStrictEqual } from "node:util";
-import { type Block, routesIn, type Settings } from "./settings.ts";
+import { ownTables } from "./edits/saved.ts";
+import { type Block, routesByTable, routesIn, type Settings } from "./settings.ts";
 
 /**
  * The last parts of the keys that a reload applies in any section. `settingsInForce` handles the
@@ -15,6 +16,7 @@ export function waitingForRestart(inForce: Settings, now: Settings): string[] {
 /**
  * Like `waitingForRestart`, but without the values that are only spelled differently, such as `60s`
  * for `1m`. Routes are named by their tables, since a removal changes the numbers of the others.
+ * A table that has left the page's file does not count, since the page says when it stops.
  */
 export function changedByRestart(inForce: Settings, now: Settings): string[] {
   const waiting = waitingForRestart(inForce, now);
@@ -23,10 +25,17 @@ export function changedByRestart(inForce: Settings, now: Settings): string[] {
   const keys = waiting.filter((path) =>
     !before.has(path) || !isDeepStrictEqual(before.get(path), after.get(path))
   );
-  const others = keys.filter((path) => !path.startsWith("ingest.routes["));
+  // The other keys of `ingest` go with its last route.
+  const ofRoutes = routesIn(now).length === 0 ? "ingest." : "ingest.routes[";
+  const others = keys.filter((path) => !path.startsWith(ofRoutes));
   if (others.length === keys.length) return keys;
   // A route that a reload has applied is the same object in both.
   const held = new Set(routesIn(inForce)).symmetricDifference(new Set(routesIn(now)));
+  const written = routesByTable(routesIn(now));
+  for (const [table, routes] of ownTables(inForce)) {
+    if (written.has(table)) continue;
+    for (const route of routes) held.delete(route);
+  }
   return [
     ...others,
     ...new Set(held.values().map((route) => `ingest.routes of table ${route.text("table")}`)),

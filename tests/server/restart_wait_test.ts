@@ -50,3 +50,17 @@ Deno.test("applied changes and other spellings need no restart, and a removed ta
   assert.ok(await server.reload({ ingest: routes("kiln") }));
   assert.match(`${await server.problems(KIND)}`, /restart: ingest.routes of table press\. /);
 });
+
+Deno.test("a table that is removed on the page is no problem, even if it was the last", async () => {
+  await using server = await InProcessServer.start({ defaults: 2027, editsFile: "edits.yaml" });
+  const edit = async (change) => {
+    assert.equal(await server.status("POST", "/v1/operations/edits", change), 200);
+    assert.deepEqual(await server.problems(KIND), []);
+  };
+  const saved = ["kiln", "press"].map((table) => ({ table, filter: `${table}/#` }));
+  for (const route of saved) await edit({ change: "add-route", route });
+  await server.restart();
+  for (const route of saved) await edit({ change: "remove-route", ...route });
+  assert.ok(await server.reload({ limits: "max_connections: 7" }));
+  assert.match(`${await server.problems(KIND)}`, /^warning: 1 changed .*limits.max_connections\./);
+});
