@@ -1,5 +1,6 @@
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
+import type { DelayedDeletions } from "../broker/deletions/delayed_deletions.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
 import { topicLevelOf } from "../broker/topic_level.ts";
 import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
@@ -45,6 +46,7 @@ export interface AlertsCore {
   readonly sessions: Sessions;
   readonly routes: Routes<Channel>;
   readonly providers: ReadonlyMap<string, Provider>;
+  readonly deletions: Pick<DelayedDeletions, "outcomeOf">;
 }
 
 /** What is known of one thing that can go wrong in the broker. */
@@ -172,8 +174,11 @@ export class Alerts {
       this.#own?.close("alerts.broker was switched off");
       this.#own = undefined;
     } else {
-      const sentence = ({ value }: WatchedDevice, firing: boolean) =>
-        ownSentence(this.#deps.brokerId, `${value}`, firing);
+      const sentence = ({ topic, value }: WatchedDevice, firing: boolean) => {
+        const { brokerId } = this.#deps;
+        const outcome = !firing && this.core.deletions.outcomeOf(topic);
+        return outcome ? `${brokerId} ${outcome}` : ownSentence(brokerId, `${value}`, firing);
+      };
       const { repeatIntervalMs, outageGraceMs } = alerts;
       const terms = {
         subjects: [""],

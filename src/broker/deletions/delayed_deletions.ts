@@ -10,11 +10,15 @@ import { counted } from "../../platform/text/counted.ts";
 import { RunningCountdown } from "../../platform/time/running_time.ts";
 import { type Provider, StorageClosed } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
+import { topicLevelOf } from "../topic_level.ts";
 import { type BoundedRoom, RoomWatch } from "./room_watch.ts";
 
 export const DELETION_DELAY_MS = 86_400_000;
 
 const HOUR_MS = 3_600_000;
+
+/** A deletion that full storage has brought forward is a problem for so long. */
+const EARLY_SHOWN_MS = 86_400_000;
 
 /** How long a start waits to learn whether a disk is full. */
 const DISK_WAIT_MS = 2_000;
@@ -23,6 +27,8 @@ export interface DelayedDeletion {
   /** Names the wait in its problem and in the action `delete-now`, such as `channel:events`. */
   readonly subject: string;
   readonly provider: Provider;
+  /** True if a reload cannot take the change back. */
+  readonly needsRestart?: boolean;
   /**
    * Completes "A changed configuration will delete", without topics. Undefined while nothing would be
    * deleted, and there is then no problem. It must not use storage.
@@ -43,9 +49,20 @@ interface RunningWait {
 
 type WaitEnd = "time" | "operator" | "room" | "switched_off";
 
+const BECAUSE = {
+  time: "the day of waiting is over",
+  operator: "an operator has chosen Delete now",
+  room: "storage is nearly full",
+  switched_off: "delay_deletions is off",
+} satisfies Record<WaitEnd, string>;
+
 export class DelayedDeletions {
   readonly #waits = new Map<string, RunningWait>();
   readonly #watches = new Map<Provider, RoomWatch>();
+  /** What the last wait of each subject has deleted, and why. */
+  readonly #outcomes = new Map<string, string>();
+  /** What was deleted early for lack of room, and at which monotonic time. */
+  readonly #early = new Map<string, { readonly what: string; readonly at: number }>();
   #stopped = false;
 
   constructor(private readonly context: Context, private storage: StorageConfiguration) {}
@@ -66,6 +83,7 @@ export class DelayedDeletions {
     if (this.#stopped) return;
     const { subject, provider } = deletion;
     this.#waits.get(subject)?.countdown.stop();
+    this.#outcomes.delete(subject);
     const countdown = new RunningCountdown(
       this.context,
       Math.min(leftMs, DELETION_DELAY_MS),
@@ -125,11 +143,38 @@ export class DelayedDeletions {
       if (what === undefined) continue;
       const left = leftMs > HOUR_MS
         ? counted(Math.round(leftMs / HOUR_MS), "hour")
-        : counted(Math.ceil(leftMs / 60_000), "minute");
+        : counted(Math.max(1, Math.ceil(leftMs / 60_000)), "minute");
       const text = `A changed configuration will delete ${what}. That happens in ${left} of ` +
-        "running, or sooner if storage fills up. To keep them, take the change back";
+        "running, or sooner if storage fills up. To keep them, take the change back" +
+        (deletion.needsRestart ? " and restart the broker" : "");
       yield { ...warning("delayed_deletion", subject, text), alert: {} };
     }
+    for (const [subject, { what, at }] of this.#early) {
+      if (this.context.clock.monotonic() - at >= EARLY_SHOWN_MS) continue;
+      const text = `Storage was nearly full, so a changed configuration began to delete ${what}, ` +
+        "without waiting for a day. If the change was a mistake, take it back. " +
+        "What is deleted can only come from a backup";
+      yield { ...warning("early_deletion", subject, text), alert: { atOnce: true } };
+    }
+  }
+
+  /**
+   * Words the end of an alert whose data is gone, which must not read as if all were well. The text
+   * follows the broker's name. Returns undefined for any other end, and for other alerts.
+   * @param topic the alert's kind and subject, as two topic levels
+   */
+  outcomeOf(topic: string): string | undefined {
+    const [kind, subject] = topic.split("/");
+    if (kind === "early_deletion") {
+      return `no longer reports the early deletion from ${subject}. What was deleted stays deleted`;
+    }
+    if (kind !== "delayed_deletion") return undefined;
+    if (this.isOn) {
+      return this.#outcomes.entries().find(([each]) => topicLevelOf(each, true) === subject)?.[1];
+    }
+    // The key may have been switched off by a restart, or together with a correction of the limit.
+    return `is deleting whatever its configuration does not keep of ${subject}, ` +
+      `because ${BECAUSE.switched_off}`;
   }
 
   /** Stores the time that is left of each wait. No wait ends afterwards. */
@@ -149,11 +194,13 @@ export class DelayedDeletions {
   }
 
   #end(deletion: DelayedDeletion, cause: WaitEnd): Promise<void> {
-    const { log } = this.context;
+    const { clock, log } = this.context;
     const { subject } = deletion;
     const deletes = deletion.loses();
     this.cancel(subject);
+    if (deletes) this.#outcomes.set(subject, `is deleting ${deletes}, because ${BECAUSE[cause]}`);
     if (cause === "room" && deletes !== undefined) {
+      this.#early.set(subject, { what: deletes, at: clock.monotonic() });
       log.warn("storage is nearly full, so a deletion waits no longer", { subject, deletes });
     } else log.info("a deletion waits no longer", { subject, cause });
     return deletion.end();

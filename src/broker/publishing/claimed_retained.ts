@@ -168,6 +168,7 @@ export class ClaimedRetained {
     deletions.begin({
       subject,
       provider,
+      needsRestart: true,
       loses: () =>
         claim.lost.size === 0 ? undefined : `the retained messages of ` +
           `${counted(claim.lost.size, "topic")} that channel ${name} has taken`,

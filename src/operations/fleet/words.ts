@@ -15,6 +15,7 @@ const WORDS = new Map(Object.entries({
   disk: "Storage % or its disk is full, or nearly full",
   dropped: "Messages for its subscribers were dropped in the last hour",
   duplicate_gateway: "Several gateways that bridge to it use one client id",
+  early_deletion: "Storage was nearly full, so a changed configuration has deleted data of % early",
   edits_file: "The file with the tables and alerts that were saved on its page is missing",
   falling_behind: "Webhook % has fallen behind",
   former_bridge: "Bridge % is no longer configured, but messages still wait for it",

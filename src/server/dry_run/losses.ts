@@ -36,7 +36,7 @@ export interface Loss {
 /** Completes a warning of a deletion. The wait may have begun already, and full storage ends it. */
 export function withWait(says: string, { storage }: Configuration, deletes = true): string {
   return deletes && storage.delayDeletions
-    ? `${says}; after a change, the deletion waits for up to a day of running`
+    ? `${says}; after a change, the deletion waits for up to a day of running, unless storage is nearly full`
     : says;
 }
 

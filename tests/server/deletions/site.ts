@@ -81,7 +81,8 @@ export class RetentionSite extends InProcessServer {
   }
 
   get waiting() {
-    return Array.from(this.broker.deletions.problems(), ({ subject }) => subject).sort();
+    return [...this.broker.deletions.problems()].filter(({ kind }) => kind === "delayed_deletion")
+      .map(({ subject }) => subject).sort();
   }
 
   /** All data is there, and will be deleted in so many hours. */
