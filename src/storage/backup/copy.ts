@@ -189,6 +189,13 @@ function beginReading(
   }
 }
 
+/** Judges by the sizes of the files. The log is copied too, and may then enlarge the copy. */
+export function surelyFits(source: string, folder: string): boolean {
+  const real = behindLinks(source);
+  const [bytes, logBytes] = [real, `${real}-wal`].map((path) => lookAt(path)?.size ?? 0);
+  return freeSpaceOf(statfsSync(folder)).available >= bytes + 2 * logBytes + LEFT_FOR_BROKER_BYTES;
+}
+
 /** Measures the disk now. The returned check keeps a backup from filling the broker's disk. */
 function spaceCheck(source: string, folder: string): (bytes: number) => void {
   const { available } = freeSpaceOf(statfsSync(folder));

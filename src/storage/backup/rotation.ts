@@ -50,3 +50,13 @@ export function rotate(
   const spared = [...firstLargestAndLatest(others), ...doubtful];
   return { spared, removed: beyond.filter((each) => !spared.includes(each)) };
 }
+
+/**
+ * Returns the backups that may go before a new one is made, so that the spared ones need no room of
+ * their own. At least `keep` stay, with the last of each database and all that cannot be read.
+ */
+export function expendable(all: readonly ExaminedBackup[], keep: number): ExaminedBackup[] {
+  const last = lastOfOthers(all, undefined);
+  return all.filter((each) => each.error === undefined && !last.includes(each))
+    .slice(0, Math.max(0, all.length - keep));
+}

@@ -8,10 +8,11 @@ import {
   type CopyProgress,
   type CopySummary,
   removePartial,
+  surelyFits,
 } from "./copy.ts";
 import { type BackupName, backupName, backupsAmong } from "./names.ts";
 import { createdAtOf, examineBackups } from "./origins.ts";
-import { type ExaminedBackup, lastOfOthers, rotate } from "./rotation.ts";
+import { type ExaminedBackup, expendable, lastOfOthers, rotate } from "./rotation.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../sqlite/errors/damage.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { failsCheck } from "../damage/check/lasting_findings.ts";
@@ -115,7 +116,7 @@ function hasDamage(path: string, check: CopyCheck): boolean {
   return failsCheck(path, name);
 }
 
-/** Old backups are removed only if the new one succeeds. */
+/** A failure leaves at least `keep` of the older backups. */
 async function makeNext(
   database: string,
   { provider, directory, keep, time, lastOther }: ScheduledTarget,
@@ -133,11 +134,29 @@ async function makeNext(
   // A gap keeps a salvage without `meta` from passing for the other database.
   const sequence = last + (last === lastOther && createdAtOf(database) === undefined ? 2 : 1);
   const next = { name: backupName(provider, sequence, time), sequence, time };
+  const left = makeRoom(database, directory, older, keep);
   const made = await make(`${directory}/${next.name}`);
-  const all = examineBackups(directory, [...older, next], () => checking("the older backups"));
+  const all = examineBackups(directory, [...left, next], () => checking("the older backups"));
   const { spared, removed } = rotate(all, keep);
   for (const { name } of removed) removeIfThere(`${directory}/${name}`);
   return { ...made, spared, hasOthers: lastOfOthers(all, all.at(-1)!.database).length > 0 };
+}
+
+/** Spared backups must not end all backups to a disk that was sized for `keep`. Returns those that stay. */
+function makeRoom(
+  database: string,
+  directory: string,
+  older: readonly BackupName[],
+  keep: number,
+): readonly BackupName[] {
+  if (older.length <= keep || surelyFits(database, directory)) return older;
+  let left = older;
+  for (const { name } of expendable(examineBackups(directory, older), keep)) {
+    removeIfThere(`${directory}/${name}`);
+    left = left.filter((each) => each.name !== name);
+    if (surelyFits(database, directory)) break;
+  }
+  return left;
 }
 
 export function answerSurvey(

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { backupName, backupsAmong } from "../../../src/storage/backup/names.ts";
 import { examineBackups } from "../../../src/storage/backup/origins.ts";
-import { rotate } from "../../../src/storage/backup/rotation.ts";
+import { expendable, rotate } from "../../../src/storage/backup/rotation.ts";
 import { openDatabase } from "../../support/database.ts";
 
 Deno.test("rotation keeps the last backups of the first, latest and largest other database", () => {
@@ -70,4 +70,13 @@ Deno.test("a salvage without meta continues the backup before it, but not a spar
 Deno.test("files that are no database rotate, and a few that cannot be read stay", () => {
   assert.deepEqual(sparedOf({ 1: A, 2: "empty", 3: "text", 4: "cut", 5: B }), [1]);
   assert.deepEqual(sparedOf({ ...Array(6).fill("unreadable"), 6: B }), [0, 1, 2, 5]);
+});
+
+Deno.test("making room leaves backup_keep files, the last of each database and the unreadable", () => {
+  const all = ["a", undefined, "b", "b", "b"]
+    .map((database, sequence) => ({ sequence, database, error: database ? undefined : "EIO" }));
+  assert.deepEqual(
+    [1, 3, 4, 5, 6].map((keep) => expendable(all, keep).map(({ sequence }) => sequence)),
+    [[2, 3], [2, 3], [2], [], []],
+  );
 });
