@@ -10,9 +10,15 @@ import { type Provider, RETAINED, StorageFailure } from "../../storage/contract.
 import { CLAIMED_RETAINED } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { retainedText, storeRows } from "../../storage/notes/rows.ts";
-import type { Offset, StoredRecord } from "../../storage/record.ts";
+import {
+  type BorrowedMessage,
+  type Offset,
+  recordSize,
+  type StoredRecord,
+} from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
+import type { Copies } from "./copies.ts";
 import { logDropped, settleClaims } from "./retained_moves.ts";
 import type { Routes } from "../routes.ts";
 import { type DelayedDeletions, DELETION_DELAY_MS } from "../deletions/delayed_deletions.ts";
@@ -29,6 +35,8 @@ class RetainedClaim {
   readonly lost = new Set<string>();
   /** The topics with a newer publish. Their messages may not have left the store yet. */
   readonly outdated = new Set<string>();
+  /** The id of the job that replaces each topic's message once it is stored. */
+  readonly jobs = new Map<string, string>();
 
   forget(topic: string): void {
     this.offsets.delete(topic);
@@ -59,24 +67,58 @@ export class ClaimedRetained {
     return this.#waits !== undefined && this.routes.holder(topic) !== undefined;
   }
 
-  /** Call it before the publish is stored, so that no kill brings the older message back. */
-  published(channel: Destination, topic: string, retain: boolean): void {
-    if (!retain && channel.kind !== "latest") return;
-    if (this.#watches.size > 0) { for (const watch of this.#watches) watch.add(topic); }
+  /** Call it for a job that was published with RETAIN, because its message lacks that flag. */
+  noteRetainedJob(queue: Destination, { topic, messageId }: BorrowedMessage): void {
+    for (const watch of this.#watches) watch.add(topic);
+    const claim = this.#claims.get(queue);
+    if (claim?.offsets.has(topic)) claim.jobs.set(topic, messageId);
+  }
+
+  /**
+   * Returns the removal of the message that a publish replaces. It shares the publish's transaction, so
+   * a refusal keeps the message, and no kill brings it back. In another provider it follows the publish.
+   */
+  removalBy(channel: Destination, message: BorrowedMessage): Copies | undefined {
+    if (this.#claims.size + this.#watches.size === 0) return undefined;
+    const { topic, retain, messageId } = message;
     const claim = this.#claims.get(channel);
-    const offset = claim?.offsets.get(topic);
-    if (claim === undefined || offset === undefined) return;
-    claim.forget(topic);
-    claim.outdated.add(topic);
+    const replaces = retain || channel.kind === "latest" || claim?.jobs.get(topic) === messageId;
+    if (!replaces) return undefined;
+    for (const watch of this.#watches) watch.add(topic);
+    return claim?.offsets.has(topic) ? this.#removal(claim, topic, channel.provider) : undefined;
+  }
+
+  #removal(claim: RetainedClaim, topic: string, provider: Provider): Copies {
+    const offset = claim.offsets.get(topic)!;
     const store = this.provider.latest(RETAINED);
-    const message = retainedText(topic, "");
-    storeRows(this.provider, [{ kind: "retain", store, message, offset: 0 }])
-      // Full storage may refuse a row, but takes a removal.
-      .catch(() => store.removeMany([{ topic, offset }]))
-      .catch((error) => {
-        claim.offsets.set(topic, offset);
-        this.#failed(error);
-      });
+    const row = { kind: "retain" as const, store, message: retainedText(topic, ""), offset: 0 };
+    const isJoint = provider === this.provider;
+    const accepted = () => {
+      claim.forget(topic);
+      claim.jobs.delete(topic);
+      claim.outdated.add(topic);
+      if (isJoint) return;
+      storeRows(this.provider, [row])
+        // Full storage may refuse a row, but takes a removal.
+        .catch(() => store.removeMany([{ topic, offset }]))
+        .catch((error) => {
+          claim.offsets.set(topic, offset);
+          this.#failed(error);
+        });
+    };
+    // A search that begins now must not copy the older message over this one.
+    const wasOutdated = claim.outdated.has(topic);
+    claim.outdated.add(topic);
+    return {
+      provider,
+      rows: isJoint ? [row] : [],
+      bytes: isJoint ? recordSize(row.message) : 0,
+      accepted,
+      refused(written) {
+        if (written) accepted();
+        else if (!wasOutdated) claim.outdated.delete(topic);
+      },
+    };
   }
 
   /** Adds the topics of newer publishes to a set, until its `settle` has ended. */

@@ -104,7 +104,7 @@ export class Publisher implements Pipeline {
   /** Is told of each new retained message or `latest` value, except that of a retried Will. */
   valueStored: ((topic: string) => void) | undefined;
   certificates: CertificateKeeper | undefined;
-  claimed: Pick<ClaimedRetained, "published"> | undefined;
+  claimed: Pick<ClaimedRetained, "removalBy" | "noteRetainedJob"> | undefined;
   readonly direct: DirectWay;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
@@ -253,9 +253,6 @@ export class Publisher implements Pipeline {
   ): void {
     const { context } = this;
     const { properties } = request;
-    if (route.kind === "channel") {
-      this.claimed?.published(route.channel, request.topic, request.retain);
-    }
     if (deletes(request, route)) context.counters.controlCharacters.delete(request.topic);
     else if (context.refusesControlCharacters) return;
     else if ("hasControlCharacter" in route || properties !== NO_PROPERTIES) {
@@ -278,7 +275,11 @@ export class Publisher implements Pipeline {
     channel: Destination | undefined,
     clientId: string,
   ): BorrowedMessage {
-    return messageOf(this.context, request, channel, clientId);
+    const message = messageOf(this.context, request, channel, clientId);
+    if (request.retain && channel?.kind === "queue") {
+      this.claimed?.noteRetainedJob(channel, message);
+    }
+    return message;
   }
 
   /** `request` is undefined if the message was held until its PUBREL. */
@@ -352,7 +353,9 @@ export class Publisher implements Pipeline {
     }
     const isPlain = groups.length === 0 && copies.length === 0 && release === undefined;
     if (channel !== undefined) {
-      return isPlain && !this.values.follows(message.topic)
+      const removal = this.claimed?.removalBy(channel, message);
+      if (removal !== undefined) accepted = { ...accepted, copies: [...copies, removal] };
+      return isPlain && removal === undefined && !this.values.follows(message.topic)
         ? new ChannelRowPublication(this, channel, message, callback, token).submit()
         : new ChannelPublication(this, accepted, callback, token).submit(release);
     }

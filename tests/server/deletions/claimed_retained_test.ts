@@ -142,3 +142,33 @@ Deno.test("after a reload, the operator decides what becomes of claimed messages
   assert.deepEqual(await server.problems("delayed_deletion"), []);
   assert.equal(stored("state"), "state/a");
 });
+
+overBoth("a publish that its channel refuses leaves the claimed message", {
+  ...SITE,
+  limits: "max_message_size: 4KiB",
+}, async (house) => {
+  await retain(house, "jobs/a");
+  await restartWith(house, "jobs: {type: queue, max_bytes: 64KiB}");
+  using client = await house.client();
+  const send = async (topic: string) => {
+    await client.publish({ topic, payload: "x".repeat(4_000), qos: 1, packetId: 1, ...RETAIN });
+    return (await client.expect("puback")).reasonCode;
+  };
+  while (await send("jobs/other") === 0);
+  assert.equal(await send("jobs/a"), 0x97);
+  await house.broker.claimed.settle();
+  assert.deepEqual(waiting(house), ["1 topic that channel jobs"]);
+  await restartWith(house, NONE);
+  await expectValues(house, "jobs/a");
+});
+
+overBoth("a publish to a channel in another provider removes the claimed message", {
+  ...SITE,
+  otherProviders: () => "second: {type: memory, snapshot_dir: none}",
+}, async (house) => {
+  await retain(house, "log/a", "log/b");
+  await restartWith(house, "log: {type: append, storage: second}");
+  await retain(house, "log/a");
+  await restartWith(house, NONE);
+  await expectValues(house, "log/b");
+}, ["sqlite"]);
