@@ -37,13 +37,21 @@ export async function oldestOf(
 ): Promise<number> {
   let oldest = Infinity;
   for await (const message of messages) {
-    const isMarker = type === "latest" && message.payload.length === 0;
-    // The broker renews or spares its own retained messages.
-    if (isMarker || name === RETAINED && message.topic.startsWith("$")) continue;
+    if (type === "latest" && message.payload.length === 0) continue;
     const at = deadLetterOf === undefined ? message.timestamp : diedAt(message);
-    if (at !== 0n && !isUndated(at, now)) oldest = Math.min(oldest, toMilliseconds(at));
+    if (expiresByAge(name, message.topic, at, now)) oldest = Math.min(oldest, toMilliseconds(at));
   }
   return oldest;
+}
+
+export function expiresByAge(
+  store: string,
+  topic: string,
+  at: Nanoseconds,
+  now: Nanoseconds,
+): boolean {
+  // The broker renews or spares its own retained messages.
+  return !(store === RETAINED && topic.startsWith("$")) && at !== 0n && !isUndated(at, now);
 }
 
 export function lossByAge(store: LimitedStore, oldestMs: number): string {

@@ -3,11 +3,22 @@ import type { Context } from "../../broker/context.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { datedFrom, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
+import {
+  datedFrom,
+  fromMilliseconds,
+  type Nanoseconds,
+  toMilliseconds,
+} from "../../platform/time/clock.ts";
+import type { LatestStore } from "../../storage/contract.ts";
 import type { AnyStore } from "../../storage/opening/unconfigured.ts";
-import { messagesOf } from "../../storage/paging/value_pages.ts";
 import type { Message } from "../../storage/record.ts";
-import { limitedStores, lossByAge, lossBySize, oldestOf } from "../dry_run/channel_losses.ts";
+import {
+  expiresByAge,
+  limitedStores,
+  lossByAge,
+  lossBySize,
+  oldestOf,
+} from "../dry_run/channel_losses.ts";
 import { withWait } from "../dry_run/losses.ts";
 
 /** A database that does not answer must not hold up a reload. */
@@ -35,7 +46,9 @@ export async function warnOfRetention(
         });
       if (periodMs < (before?.periodMs ?? Infinity)) {
         const wall = clock.wall();
-        const oldest = await oldestOf(limited, firstToExpire(store, wall), wall);
+        const oldest = store.kind === "latest"
+          ? await oldestExpired(store, wall, periodMs)
+          : await oldestOf(limited, firstToExpire(store, wall), wall);
         if (oldest < toMilliseconds(wall) - periodMs) warn(lossByAge(limited, oldest));
       }
       if (store.kind === "append" && bytes < Math.min(store.bytes(), before?.bytes ?? Infinity)) {
@@ -49,9 +62,27 @@ export async function warnOfRetention(
   if (!await endsWithin(compared, READ_WAIT_MS)) failed("the storage has not answered in time");
 }
 
-/** Yields the first dated record, the first job, or all values. */
-async function* firstToExpire(store: AnyStore, now: Nanoseconds): AsyncIterable<Message> {
-  if (store.kind === "latest") return yield* messagesOf(store, "#", false);
+/** Returns a Unix time in ms, or Infinity. A trim that spares all reads the times without payloads. */
+async function oldestExpired(
+  store: LatestStore,
+  now: Nanoseconds,
+  periodMs: number,
+): Promise<number> {
+  let oldest = Infinity;
+  const before = now - fromMilliseconds(periodMs);
+  if (before <= 0n) return oldest;
+  await store.trim(before, 0n, (_offset, at, topic) => {
+    if (expiresByAge(store.channel, topic, at, now)) oldest = Math.min(oldest, toMilliseconds(at));
+    return true;
+  });
+  return oldest;
+}
+
+/** Yields the first dated record, or the first job. */
+async function* firstToExpire(
+  store: Exclude<AnyStore, LatestStore>,
+  now: Nanoseconds,
+): AsyncIterable<Message> {
   if (store.kind === "queue") return yield* (await store.read(0, 1, 1)).map((job) => job.message);
   const page = await store.readFrom((await store.firstAtOrAfter(datedFrom(now))).offset, 1, 1);
   if (!page.belowFloor) yield* page.records.map(({ message }) => message);
