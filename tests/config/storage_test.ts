@@ -47,6 +47,7 @@ Deno.test("the least configuration has every default of the table", () => {
     },
     storage: {
       default: "disk",
+      delayDeletions: false,
       providers: new Map<string, unknown>([
         ["disk", {
           name: "disk",
