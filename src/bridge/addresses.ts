@@ -27,8 +27,12 @@ export class PeerAddresses {
     return [...this.#reasons].map(([address, why]) => `${address}: ${why}`).join("; ");
   }
 
+  get others(): PeerAddress[] {
+    return this.all.toSpliced(this.#at, 1);
+  }
+
   /**
-   * Returns true if the bridge should leave the current peer, whose disk is read-only, for another.
+   * Returns true if the bridge should try to leave the current peer, whose disk is read-only.
    * That peer still delivers what needs no storage, so it is better than none.
    */
   leavesReadOnly(now: number): boolean {

@@ -1,7 +1,6 @@
 import type { Timer } from "../platform/time/timers.ts";
 import { COMPARISON_TOPIC } from "../broker/peers/comparison.ts";
 import { PROGRESS_TOPIC } from "../broker/peers/progress_format.ts";
-import { Reason } from "../broker/refusals/reason.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -28,6 +27,7 @@ import { LossCheck } from "./outbound/loss_check.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
 import type { AddedAt } from "./outbound/sources.ts";
 import { Retry } from "./retry.ts";
+import { SpareSearch } from "./spare_search.ts";
 import type { BridgeCore } from "./core.ts";
 
 /** A connection that has lasted this long, or has carried a message, resets the backoff. */
@@ -35,8 +35,6 @@ const STEADY_MS = 10_000;
 const MOST_REASONS = 8;
 /** The pauses before `online` is sent again to a peer that could not store it. */
 const ANNOUNCE_AGAIN_MS = { first: 2_000, longest: 60_000 };
-/** A saguin has one code for all failed writes, so only SQLite's words tell a bad disk from a bad row. */
-const READ_ONLY = /^storage .*: (disk I\/O error|attempt to write a readonly database)$/;
 
 /**
  * One configured bridge: an MQTT client connection to another broker. The bridge reconnects with a
@@ -52,6 +50,11 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   readonly #status: BridgeLane;
   readonly #screening: Screening;
   readonly #losses = new LossCheck(this.deps, this.rules, () => this.outbox.pump());
+  readonly #spares = new SpareSearch(this.deps, (refusal) => {
+    const reason = `the peer cannot write to its disk: ${refusalText(refusal)}`;
+    this.#connection!.end({ reason, kind: "read_only" });
+    this.outbox.parking.recovered();
+  });
   #health = new HealthReporter(this.broker.peers);
   #announcing = false;
   #announceAgain: Timer | undefined;
@@ -214,16 +217,11 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   answered(answer: PeerAcknowledgement): void {
     if (answer.type === PacketType.Pubrel) this.inbox.release(answer.packetId);
     else if (answer.type >= PacketType.Suback) this.subscriptions.answered(answer);
-    else if (this.#leavesAfter(answer)) {
-      const reason = `the peer cannot write to its disk: ${refusalText(answer)}`;
-      this.#connection!.end({ reason, kind: "read_only" });
-    } else this.outbox.answered(answer);
-  }
-
-  #leavesAfter({ code, properties }: PeerAcknowledgement): boolean {
-    return code === Reason.ImplementationSpecificError &&
-      READ_ONLY.test(properties.reasonString ?? "") &&
-      this.deps.addresses.leavesReadOnly(this.deps.context.clock.monotonic());
+    else {
+      const topic = this.outbox.topicInFlight(answer.packetId);
+      if (topic !== undefined) this.#spares.answered(topic, answer);
+      this.outbox.answered(answer);
+    }
   }
 
   read(): Promise<void> | undefined {
@@ -277,6 +275,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.healer.lost();
     this.#losses.lost();
     this.#health.lost();
+    this.#spares.reset();
     // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
     const setAside = this.outbox.lost(loss);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();

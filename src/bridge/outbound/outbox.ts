@@ -163,6 +163,10 @@ export class BridgeOutbox {
     return this.#flights.values().next().value?.parcel.message;
   }
 
+  topicInFlight(packetId: number): string | undefined {
+    return this.#flights.get(packetId)?.parcel.message.topic;
+  }
+
   opened(connection: PeerConnection, terms: Terms, moved: boolean): void {
     this.#link = { connection, terms };
     this.#linkedAt = this.deps.context.clock.wall();

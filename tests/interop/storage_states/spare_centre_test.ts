@@ -35,3 +35,25 @@ Deno.test("a gateway that finds no spare looks ever more rarely, and one without
   assert.deepEqual(leaves("one", "two"), [0, 15, 45, 105, 225, 465, 765, 1_065]);
   assert.deepEqual(leaves("one"), []);
 });
+
+Deno.test("a gateway stays with its centre through a passing error, and while its spare is down", async () => {
+  using card = new WornCard();
+  await using first = await BridgeSite.start({ command: card.command });
+  await using spare = await BridgeSite.start();
+  const peer = [first, spare].map(({ port }) => `tcp://127.0.0.1:${port}`);
+  const bridges = { up: to(first, [rule("out", "log/#")], { peer }) };
+  await using gateway = await BridgeSite.start({ bridges, logLevel: "debug" });
+  await gateway.bridge();
+  using meter = await WireClient.connected(gateway.port);
+  using reader = await WireClient.connected(first.port);
+  await subscribed(reader, "log/#");
+  for (const [reading, line] of [["1", "rule is held"], ["2", "finds no spare"]]) {
+    const repair = card.turn("read-only");
+    await published(meter, "log/a", reading);
+    await gateway.said(new RegExp(`${line}|link down`));
+    repair();
+    assert.deepEqual(gateway.broker.lines.filter((each) => each.includes("link down")), []);
+    assert.deepEqual((await takenAll(reader, 1)).map(text), [reading]);
+    if (reading === "1") await spare.broker.stop();
+  }
+});
