@@ -107,7 +107,9 @@ export class Alerts {
     this.time = new RunningTime(clock, notes.time);
     this.#checkpointAt = this.time.running();
     this.#hasTimeNote = notes.time !== undefined;
-    const deps = { journal, time: this.time, log, brokerId };
+    const stalledMs = (clientId: string) =>
+      context.counters.waitingClients.stalledMs(clientId, clock.monotonic());
+    const deps = { journal, time: this.time, log, brokerId, stalledMs };
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);

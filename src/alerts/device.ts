@@ -72,6 +72,8 @@ export interface WatchedDevice extends DeviceState, DevicePeriods {
   inDoubt?: boolean;
   /** Under a rule on silence, the first of the older readings that may have come before. */
   resent?: ArrivedReading;
+  /** Under a rule on silence, the client that has sent its last reading in this run. */
+  clientId?: string;
   /** Replaces the `forMs` of the rule. */
   forMs?: number;
   /** How often it has fired in quick succession. */
@@ -94,7 +96,7 @@ export function noteOf(
   rule: string,
   subjects: readonly string[],
 ): DeviceNote {
-  const { order: _order, inDoubt: _inDoubt, resent: _resent, ...counted } = device;
+  const { order: _order, inDoubt: _inDoubt, resent: _resent, clientId: _id, ...counted } = device;
   const { birth: _birth, dataValue: _dataValue, isRanked: _isRanked, heard: _heard, ...kept } =
     counted;
   const { flaps: _flaps, forMs: _forMs, stored, ...rest } = kept;

@@ -87,7 +87,7 @@ export class TableRule {
       byOrigin || hasSparkplug || Boolean(repeatIntervalMs) && this.watch.active > 0;
   }
 
-  take(row: WatchedRow, from: Provenance, isLateWill = false): void {
+  take(row: WatchedRow, from: Provenance, isLateWill = false, clientId?: string): void {
     const { rule, watch } = this;
     this.hasRows = true;
     if (!this.matched && row.topic === rule.topic) {
@@ -112,6 +112,7 @@ export class TableRule {
       if (device.birthId !== birthId && device.holds) watch.note(device);
       return;
     }
+    device.clientId = clientId;
     this.#takeSignOfLife(device, reading, from, rule.condition.ms);
     // A start may not find a rare value among the rows, and does not look for the last birth.
     const isNew = known === undefined && rule.value || device.birthId !== birthId;

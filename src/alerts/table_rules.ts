@@ -202,7 +202,7 @@ export class TableRules {
       const at = toMilliseconds(timestamp);
       const facts = { diedAt: this.wills()?.of(table).diedAt(topic), isWill: isWill(message) };
       const row = new WatchedRow(topic, at, messageId || null, document, facts);
-      for (const rule of rules) rule.take(row, from, sending?.isLateWill);
+      for (const rule of rules) rule.take(row, from, sending?.isLateWill, message.clientId);
     }
     this.deps.journal.flush();
   }

@@ -43,6 +43,8 @@ export interface WatchDependencies {
   readonly time: RunningTime;
   readonly log: Pick<Log, "info" | "warn">;
   readonly brokerId: string;
+  /** Returns for how long the broker itself may have kept a client from sending. */
+  readonly stalledMs?: (clientId: string) => number;
 }
 
 /** What a watch needs to know of its rule. */
@@ -247,7 +249,7 @@ export class RuleWatch {
         if (device.holds !== device.active && !device.inDoubt) this.#advance(device, now.running);
         if (silentForMs === undefined || device.holds || device.dismissed) continue;
         const leftMs = device.heardAt + silentForMs - now.listening;
-        if (leftMs <= 0) this.judge(device, true);
+        if (leftMs <= 0 && leftMs + this.#stalledMs(device) <= 0) this.judge(device, true);
         else this.#dueAt = Math.min(this.#dueAt, now.running + leftMs);
       }
     }
@@ -255,6 +257,10 @@ export class RuleWatch {
     if (this.#announced.size < MOST_FIRING && this.#outage.hasActive) this.#announceOutage();
     else this.#countOthers();
     if (this.terms.repeatIntervalMs) this.#repeat(this.terms.repeatIntervalMs);
+  }
+
+  #stalledMs({ clientId }: WatchedDevice): number {
+    return clientId === undefined ? 0 : this.deps.stalledMs?.(clientId) ?? 0;
   }
 
   #repeat(intervalMs: number): void {

@@ -37,7 +37,9 @@ export class OrderedAnswers implements PublishCallback {
   pace: PublisherPace | undefined;
   withheld: UnansweredPublishes | undefined;
   /** Set if a publish that finds storage unavailable gets no answer. It hears of that at once. */
-  withholder: { withhold(write: FailedWrite, bytes: number): void } | undefined;
+  withholder:
+    | { withhold(write: FailedWrite, packetId: number, bytes: number): boolean }
+    | undefined;
 
   /**
    * @param write encodes the reply to one publish. It is called synchronously, as soon as that
@@ -81,9 +83,13 @@ export class OrderedAnswers implements PublishCallback {
 
   answered(token: number, refusal: Refusal | undefined): void {
     const mask = this.#kinds.length - 1;
-    this.#outcomes[token & mask] = refusal;
-    if (refusal?.unavailable !== undefined && this.#kinds[token & mask] > 0) {
-      this.withholder?.withhold(refusal.unavailable, this.#sizes[token & mask]);
+    const own = token & mask;
+    this.#outcomes[own] = refusal;
+    if (refusal?.unavailable !== undefined && this.#kinds[own] > 0 && this.withholder) {
+      const { unavailable, ...withCode } = refusal;
+      if (!this.withholder.withhold(unavailable, this.#packetIds[own], this.#sizes[own])) {
+        this.#outcomes[own] = withCode;
+      }
     }
     if (token !== this.#head) return;
     while (this.#head < this.#next) {

@@ -484,7 +484,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     this.#state = "closed";
     this.arrival.closing();
     this.keepAlive.stop();
-    this.#answers.withheld?.stopWaiting();
+    this.#answers.withheld?.connectionClosed(this.#broker.context.clock.monotonic());
     const session = this.#session;
     if (session !== undefined) {
       this.#broker.presence?.disconnected(this, "tcp_closed");

@@ -391,15 +391,25 @@ export class Requests {
     if (!unavailable || !this.answers.withholder) return this.link.end(refusal);
     (this.#waitingReleases ??= new Set()).add(packetId);
     this.broker.exactlyOnce.keepHolds(this.session);
-    this.withhold(unavailable, 0);
+    this.withhold(unavailable, packetId, 0);
   }
 
-  /** Notes that a packet gets no answer, so that the connection is closed when storage has recovered. */
-  withhold(write: FailedWrite, bytes: number): void {
+  /**
+   * Notes that a packet gets no answer, so that the connection is closed when storage has recovered.
+   * Returns false if it is to get its code after all.
+   */
+  withhold(write: FailedWrite, packetId: number, bytes: number): boolean {
     const { answers, broker: { context, publisher } } = this;
-    if (!this.link.open) return;
+    if (!this.link.open) return true;
+    const now = context.clock.monotonic();
+    const client = context.counters.waitingClients.published(this.session.clientId, now);
+    if (client.isTooLarge(write, packetId, bytes, now)) return false;
     if (answers.withheld === undefined) {
-      answers.withheld = new UnansweredPublishes(publisher.probesOf, () => void this.#recover());
+      answers.withheld = new UnansweredPublishes(
+        publisher.probesOf,
+        () => void this.#recover(),
+        client,
+      );
       context.log.warn("a client's publishes get no answer until storage works again", {
         client: this.session.clientId,
         provider: write.provider.name,
@@ -407,6 +417,7 @@ export class Requests {
       });
     }
     answers.withheld.add(write, bytes);
+    return true;
   }
 
   /** Releases come first, because a session that ends with its connection would lose its holds. */
@@ -418,8 +429,9 @@ export class Requests {
     this.#waitingReleases = undefined;
     await Promise.all(packetIds.map((packetId) => this.#release(packetId)));
     if (!link.open) return;
-    if (this.#waitingReleases === undefined) link.closeForResend();
-    else withheld!.waitAgain();
+    if (this.#waitingReleases !== undefined) return withheld!.waitAgain();
+    withheld!.client.askedToResend();
+    link.closeForResend();
   }
 
   // ---------------------------------------------------------------------- subscribe and unsubscribe

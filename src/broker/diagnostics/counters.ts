@@ -1,3 +1,4 @@
+import { WaitingClients } from "./waiting_clients.ts";
 import {
   type CopyOf,
   counter,
@@ -173,6 +174,7 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly controlCharacters = new Sightings();
   /** The monotonic time at which storage may last have turned away a connection or a bridge. */
   shutOutAt = -Infinity;
+  readonly waitingClients = new WaitingClients();
   readonly takeovers = new Takeovers();
 
   /**

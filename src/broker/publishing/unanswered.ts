@@ -1,5 +1,6 @@
 import type { Provider, StorageFailure } from "../../storage/contract.ts";
 import { textChecksum } from "../../storage/hashes/fnv.ts";
+import type { WaitingClient } from "../diagnostics/waiting_clients.ts";
 import type { FailedWrite } from "../refusals/reason.ts";
 import type { WriteProbes } from "./write_probes.ts";
 
@@ -19,7 +20,10 @@ export class UnansweredPublishes {
   constructor(
     private readonly probesOf: (provider: Provider) => WriteProbes,
     private readonly recovered: () => void,
-  ) {}
+    readonly client: WaitingClient,
+  ) {
+    client.connections++;
+  }
 
   add({ provider, failure, topic }: FailedWrite, bytes: number): void {
     this.#topics[slotOf(topic)] = 1;
@@ -40,6 +44,12 @@ export class UnansweredPublishes {
   /** Starts the wait anew, if storage has failed again before the connection could be closed. */
   waitAgain(): void {
     for (const provider of this.#failures.keys()) this.probesOf(provider).wait(this.recovered, 0);
+  }
+
+  connectionClosed(now: number): void {
+    this.stopWaiting();
+    this.client.connections--;
+    this.client.leftAt = now;
   }
 
   stopWaiting(): void {

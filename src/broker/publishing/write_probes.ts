@@ -1,6 +1,7 @@
 import type { Timer } from "../../platform/time/timers.ts";
 import { failureOfWrite, isUnavailable, type Provider } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
+import { SMALL_PUBLISH_BYTES } from "../diagnostics/waiting_clients.ts";
 
 const PROBE_EVERY_MS = 1_000;
 /** Storage that comes and goes more quickly must not make its publishers reconnect each time. */
@@ -10,7 +11,7 @@ const STEADY_MS = 5_000;
  * A small write can succeed on a full disk, so the first one that counts is as large as the failed
  * publishes, within these bounds. The later ones are small, to spare the card.
  */
-const FIRST_PROBE_BYTES = { least: 64 * 1024, most: 1024 * 1024 };
+const FIRST_PROBE_BYTES = { least: SMALL_PUBLISH_BYTES, most: 1024 * 1024 };
 
 /** Finds the end of one provider's outage by test writes, because nobody else may be writing. */
 export class WriteProbes {
@@ -39,10 +40,7 @@ export class WriteProbes {
   }
 
   #schedule(): void {
-    const { counters, clock, timers } = this.context;
-    // A device whose window is full falls silent, which alerts must not take for its death.
-    counters.shutOutAt = clock.monotonic();
-    this.#timer ??= timers.after(PROBE_EVERY_MS, () => {
+    this.#timer ??= this.context.timers.after(PROBE_EVERY_MS, () => {
       this.#timer = undefined;
       this.#schedule();
       if (!this.#isProbing) void this.#probe();

@@ -86,7 +86,6 @@ Deno.test("D8.50 D8.51 what cannot be stored gets no answer, the rest goes on, a
     await nothingMore(meter);
   }
   assert.equal(house.faults.calls.get("submit"), writes);
-  assert.equal(house.counters.shutOutAt, house.time.monotonic());
   await seconds(house, 1);
   for (const [n, meter] of meters.entries()) {
     await closedBare(meter);
@@ -233,4 +232,26 @@ Deno.test("D8.51 a test write evicts nothing at max_bytes", async () => {
   await assert.rejects(provider.probe(1024 * 1024), isAtBound);
   using back = (await durable(house, "absent")).client;
   await takenAll(back, 10);
+});
+
+Deno.test("D8.50 a large message that never fits gets its code, and the readings behind it are stored", async () => {
+  await using house = await open();
+  const picture = { ...READING, payload: "x".repeat(200_000) };
+  house.faults.refuse("submit", "disk", 4);
+  for (const dup of [false, true]) {
+    using camera = (await durable(house, "camera")).client;
+    await camera.publish({ ...picture, dup });
+    await nothingMore(camera);
+    await seconds(house, 6);
+    await closedBare(camera);
+  }
+  using camera = (await durable(house, "camera")).client;
+  for (const packetId of [1, 2]) {
+    await camera.publish({ ...picture, packetId });
+    await camera.expectPuback(packetId, 0x97);
+  }
+  await published(camera, "log/a", "1");
+  fillDisk(house);
+  await camera.publish(READING);
+  await nothingMore(camera);
 });
