@@ -154,6 +154,8 @@ export class Loan implements RoomBorrower {
    * queue is back within the limit.
    */
   #restored: number | undefined;
+  /** The value of `reader.progress` at the broker's start. */
+  #restoredAt = -1;
   /** True while the borrowed room is only what a start assumed, and may stand for a burst. */
   #assumed = false;
 
@@ -175,6 +177,12 @@ export class Loan implements RoomBorrower {
 
   get borrowed(): number {
     return this.#borrowed;
+  }
+
+  get borrowedMessages(): number {
+    const { list, borrowed, bursts: { limits } } = this;
+    return list.length * borrowed /
+      (limits.sessionQueueBytes + borrowed + Math.max(0, list.excess));
   }
 
   get isStored(): boolean {
@@ -202,6 +210,7 @@ export class Loan implements RoomBorrower {
    * or repeated restarts would let it grow without end.
    */
   restored(): void {
+    this.#restoredAt = this.reader.progress;
     this.#borrowAgain();
     const { excess } = this.list;
     if (excess <= this.bursts.limits.burstBytes) this.#restored = Math.max(0, excess);
@@ -234,6 +243,23 @@ export class Loan implements RoomBorrower {
     }
     if (!granted) this.shrink(Math.max(lent, trustedBytes(bursts.limits) + (this.#restored ?? 0)));
     bursts.makeRoom();
+    if (!this.#seemsAbandoned) return;
+    // What it gathers while the broker waits for its client must not evict the messages of others.
+    bursts.room.whenStorageIsTight(this, () => {
+      if (this.#seemsAbandoned) this.#giveUp();
+    });
+  }
+
+  /** True if the client has not been back since the start, and its queue's excess has doubled. */
+  get #seemsAbandoned(): boolean {
+    const { reader } = this;
+    return this.#lent > (this.#restored ?? Infinity) && !reader.connected &&
+      reader.progress === this.#restoredAt;
+  }
+
+  #giveUp(): void {
+    this.#stoppedAt = this.reader.progress;
+    this.shrink(0);
   }
 
   /** Called when the delivery queue has become shorter. */
@@ -302,6 +328,7 @@ export class Loan implements RoomBorrower {
     this.bursts.count(this.#keys.shift()!, bytes, -1);
     if (this.#lent > 0) return;
     this.bursts.loans.delete(this);
+    this.bursts.room.whenStorageIsTight(this, undefined);
     this.#checkTimer?.cancel();
     this.#checkTimer = undefined;
     this.#largest = 0;
@@ -327,8 +354,7 @@ export class Loan implements RoomBorrower {
       if (this.bursts.stopping) return;
       if (reader.progress !== progress) return this.#watch(0);
       if (stalledMs < this.#patienceMs()) return this.#watch(stalledMs + checkMs);
-      this.#stoppedAt = progress;
-      this.shrink(0);
+      this.#giveUp();
     });
   }
 

@@ -43,7 +43,7 @@ interface MeasuredSession extends SessionOwner {
   readonly link: { readonly buffered: number } | undefined;
 }
 
-/** `waitingBytes` returns the memory of a session's window and queues, also while it is offline. */
+/** `waitingBytes` returns the size of the messages that wait in memory for a session. */
 export function countSessions<S extends MeasuredSession>(
   sessions: { values(): Iterable<S> },
   waitingBytes: (session: S) => number,
@@ -55,8 +55,9 @@ export function countSessions<S extends MeasuredSession>(
     measure(report) {
       for (const session of sessions.values()) {
         const { link, clientId } = session;
+        if (link === undefined) continue;
         // A closing connection reports Infinity, so that it gets no more deliveries.
-        const unsent = link === undefined || link.buffered === Infinity ? 0 : link.buffered;
+        const unsent = link.buffered === Infinity ? 0 : link.buffered;
         report(unsent + waitingBytes(session), "client", clientId);
       }
     },

@@ -237,3 +237,27 @@ Deno.test("L14 a check does not pass the limit if the container is no larger", a
     assert.equal(account.reserveKept("checks", 300 * MIB, "logins") !== undefined, fits);
   }
 });
+
+Deno.test("a holder shrinks only where work would be refused, and nobody is refused for it", async () => {
+  for (
+    const [mebibytes, ofQueue, shrinks] of [[840, 50, false], [920, 0, false], [860, 50, true], [
+      960,
+      0,
+      true,
+    ]]
+  ) {
+    const { account, use, queues, later, admits } = await accountOf();
+    let wanted = 0;
+    account.add({
+      name: "backlogs",
+      measure: (report) => report(100 * MIB, "queue", "absent"),
+      shrink: (bytes) => wanted = bytes,
+    });
+    queues.set("large", ofQueue * MIB);
+    use.live = mebibytes * MIB;
+    await later();
+    await later();
+    assert.equal(wanted > 0, shrinks, `at ${mebibytes} MiB`);
+    assert.ok(wanted < 100 * MIB && admits("absent"));
+  }
+});

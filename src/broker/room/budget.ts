@@ -11,7 +11,7 @@ export const LARGEST_BYTES = 16 * 1024 * 1024;
 /** The default of `limits.session_queue_bytes`. No shortage takes this much from a session. */
 export const USUAL_QUEUE_BYTES = 1024 * 1024;
 
-/** The part of the memory limit that is lent, usually and while memory is nearly full. */
+/** The part of the memory limit that is lent, and that loans may really take in a shortage. */
 const SHARE_OF_MEMORY = { usual: 1 / 8, slowing: 1 / 64 };
 
 /** A start reads all queued messages, so even a large machine lends no more. */
@@ -23,8 +23,13 @@ const REVIEW_MS = 1_000;
 /** Less than this waits for the next regular deletion, which saves a commit. */
 const FREE_AT_ONCE_BYTES = 64 * 1024;
 
+/** The memory that a message on disk takes for its places in a queue and in the log. */
+const STORED_MESSAGE_BYTES = 70;
+
 export interface RoomBorrower {
   readonly borrowed: number;
+  /** About how many messages are in the borrowed room. */
+  readonly borrowedMessages: number;
   /** True if its messages take room in the sessions' provider. */
   readonly isStored: boolean;
   /** Drops the oldest messages, until it borrows at most `most` bytes. */
@@ -41,7 +46,10 @@ export class RoomBudget {
   windowBytes = 0;
   /** The entries of all windows, beyond those that each may always have. */
   windowEntries = 0;
+  /** The number of windows that have such entries. */
+  largeWindows = 0;
   readonly #borrowers = new Set<RoomBorrower>();
+  readonly #untilTight = new Map<RoomBorrower, () => void>();
   readonly #memoryLimit: number;
   #queueBytes = 0;
   #storedBytes = 0;
@@ -75,8 +83,15 @@ export class RoomBudget {
   }
 
   get size(): number {
-    const share = memory.slowing ? SHARE_OF_MEMORY.slowing : SHARE_OF_MEMORY.usual;
-    return Math.min(share * this.memoryLimit, MOST_BYTES);
+    return Math.min(SHARE_OF_MEMORY.usual * this.memoryLimit, MOST_BYTES);
+  }
+
+  /** The most that messages in memory may borrow. */
+  get sizeInMemory(): number {
+    return Math.min(
+      this.size,
+      memory.slowing ? SHARE_OF_MEMORY.slowing * this.memoryLimit : Infinity,
+    );
   }
 
   /** The most that stored messages may borrow. */
@@ -90,9 +105,21 @@ export class RoomBudget {
   }
 
   useStorage(storage: StorageRoom): void {
-    if (!this.lends) return;
     this.#storage = storage;
-    storage.watch(() => this.makeRoom());
+    storage.watch(() => {
+      this.makeRoom();
+      if (this.#untilTight.size === 0 || !storage.isTight) return;
+      for (const end of this.#untilTight.values()) end();
+      this.#untilTight.clear();
+      storage.free();
+    });
+  }
+
+  /** Calls `end` before storage comes to evict messages. Undefined cancels that. */
+  whenStorageIsTight(borrower: RoomBorrower, end: (() => void) | undefined): void {
+    if (end === undefined) this.#untilTight.delete(borrower);
+    else if (this.#storage?.isTight) end();
+    else this.#untilTight.set(borrower, end);
   }
 
   /** Returns what is not lent, which is negative if too much is. */
@@ -120,6 +147,25 @@ export class RoomBudget {
     if (before - this.#storedBytes >= FREE_AT_ONCE_BYTES) this.#storage!.free();
   }
 
+  /** Recalls room from those whose loans take the most memory, until all together take little. */
+  returnMemory(borrowers = [...this.#borrowers]): void {
+    const held = borrowers.map((borrower) => {
+      const { borrowed, borrowedMessages } = borrower;
+      const bytes = this.#isOnDisk(borrower) ? STORED_MESSAGE_BYTES * borrowedMessages : borrowed;
+      return { borrower, bytes };
+    }).sort((a, b) => a.bytes - b.bytes);
+    let left = SHARE_OF_MEMORY.slowing * this.memoryLimit;
+    for (const [index, { borrower, bytes }] of held.entries()) {
+      const part = Math.min(bytes, left / (held.length - index));
+      if (part < bytes) borrower.recall(Math.floor(borrower.borrowed * part / bytes));
+      left -= part;
+    }
+  }
+
+  #isOnDisk({ isStored }: RoomBorrower): boolean {
+    return isStored && !this.#storage?.isMemory;
+  }
+
   /** Call it before the storage is closed. */
   stop(): void {
     this.#timer?.cancel();
@@ -131,6 +177,9 @@ export class RoomBudget {
       this.#timer = undefined;
       this.#storage?.changed();
       this.makeRoom();
+      if (memory.slowing) {
+        this.returnMemory([...this.#borrowers].filter((each) => !this.#isOnDisk(each)));
+      }
       if (this.#queueBytes > 0) this.#reviewLater();
     }, "roughly");
   }

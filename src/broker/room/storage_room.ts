@@ -3,6 +3,9 @@ import type { Provider } from "../../storage/contract.ts";
 /** Rows, indexes and the write-ahead log take more of a disk than the messages count. */
 const SHARE_OF_FREE_DISK = 1 / 4;
 
+/** From this part of `max_bytes` on, evictions are near. */
+const TIGHT_FROM = 3 / 4;
+
 /**
  * Says how much of the sessions' provider may be lent to queues.
  *
@@ -12,6 +15,7 @@ const SHARE_OF_FREE_DISK = 1 / 4;
  */
 export class StorageRoom {
   #bytes: number | undefined;
+  #used = 0;
   #stopped = false;
 
   constructor(
@@ -23,6 +27,14 @@ export class StorageRoom {
 
   get bytes(): number {
     return this.#bytes ??= this.#stopped ? Infinity : this.#measure();
+  }
+
+  get isTight(): boolean {
+    return this.bytes === 0 && this.#used >= TIGHT_FROM * (this.maxBytes ?? Infinity);
+  }
+
+  get isMemory(): boolean {
+    return this.provider.kind === "memory";
   }
 
   changed(): void {
@@ -48,7 +60,8 @@ export class StorageRoom {
   #measure(): number {
     const { provider, maxBytes = Infinity } = this;
     const { bytes, freeBytes = 0, waitingBytes } = provider.statistics();
-    const belowHalf = maxBytes / 2 - (bytes - freeBytes + waitingBytes);
+    this.#used = bytes - freeBytes + waitingBytes;
+    const belowHalf = maxBytes / 2 - this.#used;
     const onDisk = SHARE_OF_FREE_DISK * ((provider.freeDiskBytes ?? Infinity) + freeBytes);
     return Math.max(0, Math.min(belowHalf, onDisk));
   }

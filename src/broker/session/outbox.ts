@@ -12,7 +12,8 @@ import {
 } from "./window.ts";
 import type { BurstReader } from "../bursts.ts";
 import { Batches } from "../room/batches.ts";
-import type { RoomBudget } from "../room/budget.ts";
+import { type RoomBudget, USUAL_QUEUE_BYTES } from "../room/budget.ts";
+import { memory } from "../../platform/memory/account.ts";
 import type { Lifetime } from "./lifetime.ts";
 
 export interface DeliverySource {
@@ -47,9 +48,9 @@ const CONGESTED_BYTES = 256 * 1024;
 
 /**
  * A window takes further entries while those of all windows need less than this part of the memory.
- * Silent clients never return theirs, so some is kept for the clients that acknowledge.
+ * Silent clients never return theirs. A client that acknowledges is bounded only while memory is short.
  */
-const MEMORY_FOR_ENTRIES = { anybody: 1 / 32, answering: 2 / 32, batches: 3 / 32 };
+const MEMORY_FOR_ENTRIES = { anybody: 1 / 32, batches: 3 / 32 };
 
 /** Windows may borrow this part of the budget. */
 const BUDGET_FOR_WINDOWS = 1 / 2;
@@ -282,11 +283,18 @@ export class Outbox implements BurstReader {
     if (room === undefined || withinLimit && window.size < ASSURED_ENTRIES) return withinLimit;
     if (!withinLimit && !(room.lends && window.open)) return false;
     const used = room.windowEntries * ENTRY_BYTES / room.memoryLimit;
-    const { anybody, answering, batches } = MEMORY_FOR_ENTRIES;
-    if (withinLimit && used < (this.#answers > 0 ? answering : anybody)) return true;
+    const { anybody, batches } = MEMORY_FOR_ENTRIES;
+    memory.grew(ENTRY_BYTES);
+    if (withinLimit) {
+      // A few huge windows must not take another client's equal part.
+      const ifAllWereEqual = room.largeWindows * window.size * ENTRY_BYTES / room.memoryLimit;
+      if (used < anybody || ifAllWereEqual < anybody && !memory.slowing) return true;
+      const isUsual = window.bytes + bytes <= USUAL_QUEUE_BYTES / 2;
+      if (this.#answers > 0 && (!memory.short || isUsual && used < batches)) return true;
+    }
     this.#batches ??= new Batches(1_000 * (this.lifetime.lastConnection?.keepAlive || Infinity));
     if (used < batches && this.#batches.allows(window.size + 1, window.bytes + bytes)) {
-      const size = isStored ? Math.min(room.size, room.storedSize) : room.size;
+      const size = Math.min(room.sizeInMemory, isStored ? room.storedSize : Infinity);
       if (withinLimit || room.windowBytes + bytes <= BUDGET_FOR_WINDOWS * size) return true;
     }
     this.#batches.full(room.clock.monotonic());

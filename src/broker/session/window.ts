@@ -184,6 +184,7 @@ export class Window {
   #report(entries = Math.max(0, this.#size - ASSURED_ENTRIES), bytes = this.borrowed): void {
     const room = this.room!;
     room.windowEntries += entries - this.#reportedEntries;
+    room.largeWindows += Math.sign(entries) - Math.sign(this.#reportedEntries);
     room.windowBytes += bytes - this.#reportedBytes;
     this.#reportedEntries = entries;
     this.#reportedBytes = bytes;

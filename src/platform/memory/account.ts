@@ -48,6 +48,9 @@ const SMALL_WORK_BYTES = 4 * 1024;
 /** At this fraction of the memory limit, the broker refuses all owners but the very small ones. */
 const ALL_ARE_LARGE_AT = 0.9;
 
+/** If no owner is large, nobody is refused before memory is full, so holders shrink only from here. */
+const SHRINK_AT_LATEST = 0.95;
+
 /**
  * Owners are throttled only if together they use at least this fraction of the memory limit,
  * because less would save almost nothing. The same minimum applies to a whole holder.
@@ -126,6 +129,8 @@ export class MemoryAccount {
   #chooseAt = 0;
   /** The highest estimate of the broker's total memory use since the last cleanup, in bytes. */
   #counted = 0;
+  /** The fill at which holders last shrank. What they have freed shows only after the next cleanup. */
+  #shrunkAt = 0;
   /** The monotonic time at which the last pause in reading from connections ends. */
   #readAgainAt = 0;
   readonly #reserved = { bytes: 0, onHeap: 0 };
@@ -138,7 +143,7 @@ export class MemoryAccount {
       dropCaches: () => this.#holders.forEach((holder) => holder.drop?.()),
       cleaned: (failure) => {
         if (failure !== undefined) options.trimFailed(failure);
-        this.#counted = this.#chooseAt = 0;
+        this.#counted = this.#chooseAt = this.#shrunkAt = 0;
         this.#judge(true);
       },
     });
@@ -403,9 +408,18 @@ export class MemoryAccount {
     if (this.#level < SLOWING) this.#largest = undefined;
     else {
       this.#chooseLargest();
+      if (this.#level >= REFUSING) this.#shrink(fill);
       this.#measureLater();
     }
     if (this.#level !== before) this.#options!.changed(this.#status);
+  }
+
+  #shrink(fill: number): void {
+    const from = this.#largest!.isEmpty ? SHRINK_AT_LATEST : BEGINS_AT[REFUSING] - HYSTERESIS;
+    if (fill < from || fill < this.#shrunkAt + HYSTERESIS) return;
+    const bytes = (fill - (this.#shrunkAt || from - 2 * HYSTERESIS)) * this.capacity;
+    this.#shrunkAt = fill;
+    this.#options!.timers.after(0, () => this.#holders.forEach((holder) => holder.shrink?.(bytes)));
   }
 
   #chooseLargest(): void {
@@ -413,7 +427,9 @@ export class MemoryAccount {
     const gauge = this.#gauge!;
     const began = clock.monotonic();
     if (this.#largest !== undefined && began < this.#chooseAt) return;
-    const holdings = measureHoldings(this.#holders.values().filter(({ drop }) => !drop));
+    const holdings = measureHoldings(
+      this.#holders.values().filter(({ drop, shrink }) => !drop && !shrink),
+    );
     // The fuller the process is, the more owners count as large: first half, and finally all.
     const progress = (gauge.pressure - BEGINS_AT[REFUSING]) /
       (ALL_ARE_LARGE_AT - BEGINS_AT[REFUSING]);
@@ -424,7 +440,6 @@ export class MemoryAccount {
     this.#chooseAt = began + Math.max(MEASURE_EVERY_MS / 5, 20 * (clock.monotonic() - began));
     // The caller may be in the middle of writing to a connection that a holder would close.
     if (this.#level >= REFUSING) this.#options!.timers.after(0, () => this.#giveUp());
-    this.#options!.timers.after(0, () => this.#holders.forEach((holder) => holder.shrink?.()));
     const counted = holdings.holders.reduce((sum, { bytes }) => sum + bytes, 0);
     // Memory that the holders have given up is garbage until a cleanup runs.
     if (counted < this.#counted - 2 * leastBytes) gauge.cleanSoon();

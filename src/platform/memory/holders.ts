@@ -33,10 +33,10 @@ export interface MemoryHolder {
    */
   giveUp?(): void;
   /**
-   * Returns what was granted only while memory was plentiful. The broker calls this regularly from
-   * the state `slowing` on, so that nobody need be refused for it.
+   * Frees up to `bytes` at a loss. The broker calls this only when it would otherwise refuse work.
+   * Nobody is refused for what such a holder reports.
    */
-  shrink?(): void;
+  shrink?(bytes: number): void;
 }
 
 interface OwnerBytes {

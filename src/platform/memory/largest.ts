@@ -45,6 +45,10 @@ export class LargestUsers {
     }
   }
 
+  get isEmpty(): boolean {
+    return this.#owners.size + this.#holders.size === 0;
+  }
+
   include(holder: string, kind: OwnerKind, name: string): boolean {
     return this.#holders.has(holder) || this.#owners.has(ownerKey(kind, name));
   }

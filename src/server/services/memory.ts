@@ -5,12 +5,15 @@ import { USUAL_QUEUE_BYTES } from "../../broker/room/budget.ts";
 import { type DeliveryQueue, shortenQueues } from "../../broker/room/long_queues.ts";
 import type { Broker } from "../../broker/broker.ts";
 import { countSessions, DELIVERIES, MEMORY_STORAGE } from "../../broker/memory_use.ts";
+import type { Session } from "../../broker/session/session.ts";
 import { BROADCAST_LOG } from "../../storage/contract.ts";
 import { recordSize } from "../../storage/record.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { memory, MEMORY_STATES, type MemoryStatus } from "../../platform/memory/account.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import { defaultMemoryLimit, processMemory } from "../../platform/memory/process_memory.ts";
+
+const GROUPS = "groups";
 
 /** Estimates without the messages. */
 const GROUP_BYTES = 3_000;
@@ -46,13 +49,12 @@ export async function limitMemory(
   });
 }
 
+function waitingBytes(session: Session): number {
+  return session.outbox.window.bytes + (liveQueues.of(session)?.bytes ?? 0);
+}
+
 function countHolders(broker: Broker): void {
-  countSessions(
-    broker.sessions,
-    (session) =>
-      session.outbox.window.bytes + (liveQueues.of(session)?.bytes ?? 0) +
-      (logReaders.of(session)?.measure() ?? 0),
-  );
+  countSessions(broker.sessions, waitingBytes);
   for (const provider of broker.providers.values()) {
     memory.add({
       name: provider.kind === "memory" ? MEMORY_STORAGE : "unwritten_messages",
@@ -83,11 +85,20 @@ function boundQueues(broker: Broker): void {
   const { log, bursts: { room } } = broker.context;
   memory.add({
     name: DELIVERIES,
-    measure: (report) => report(LOGGED_MESSAGE_BYTES * broker.logLength, "broker", DELIVERIES),
-    shrink() {
-      room.makeRoom();
+    measure(report) {
+      report(LOGGED_MESSAGE_BYTES * broker.logLength, "broker", DELIVERIES);
+      for (const session of broker.sessions.values()) {
+        const offline = session.link === undefined ? waitingBytes(session) : 0;
+        report(offline + (logReaders.of(session)?.measure() ?? 0), "client", session.clientId);
+      }
+    },
+    shrink(wanted) {
       if (!room.hasLargeQueues) return;
-      const deliveries = shortenQueues(queuesOf(broker), memory.capacity);
+      room.returnMemory();
+      const other = memory.holdings().holders
+        .find(({ name }) => name !== DELIVERIES && name !== GROUPS);
+      const shortage = { limit: memory.capacity, wanted, largestOther: other?.bytes ?? 0 };
+      const deliveries = shortenQueues(queuesOf(broker), shortage);
       if (deliveries === 0) return;
       log.warn("memory is nearly full: the longest queues lose their oldest messages", {
         deliveries,
@@ -106,7 +117,7 @@ function* queuesOf({ sessions, shares }: Broker): Generator<DeliveryQueue> {
 
 function countGroups({ shares, groups }: Broker): void {
   memory.add({
-    name: "groups",
+    name: GROUPS,
     measure(report) {
       for (const { name, waitingBytes } of shares.values()) {
         report(GROUP_BYTES + waitingBytes, "group", name);

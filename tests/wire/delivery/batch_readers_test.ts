@@ -89,14 +89,21 @@ Deno.test("a device that takes 50 a second gets each PINGRESP within its Keep Al
   assert.equal(read, 5_000);
 });
 
-Deno.test("large windows share one budget, of which silent clients leave some to a batch reader", async () => {
-  const limits = "session_queue_bytes: 16MiB\nmemory: 32MiB";
+Deno.test("silent clients leave others an equal part, and its whole window to one that acknowledges", async () => {
+  const limits = "session_queue_bytes: 16MiB\nmemory: 64MiB";
   await using house = await House.open({ ...SITE, defaults: undefined, limits });
-  using silent = await behind(house, "a", 2_000);
-  const { length } = await arrivals(house, silent);
-  assert.ok(length > 1_500 && length < 2_000, `${length}`);
-  using reader = await behind(house, "b", 1_064);
+  using open = new DisposableStack();
+  const silent = [];
+  for (let n = 0; n < 2; n++) {
+    silent.push(open.use((await durable(house, `silent${n}`, { keepAlive: 0 })).client));
+    await subscribed(silent[n], "a");
+  }
+  await publishNumbered(open.use(await house.client()), "a", 2_000);
+  let held = 0;
+  for (const client of silent) held += (await arrivals(house, client)).length;
+  assert.ok(held > 3_400 && held < 3_700, `${held}`);
+  using reader = await behind(house, "b", 3_000, { keepAlive: 15 });
   const [first, second] = await batch(house, reader);
-  assert.equal(first.length, 64);
-  assert.equal(second.length, 1_000);
+  assert.ok(first.length > 1_000 && first.length < 1_200, `${first.length}`);
+  assert.equal(first.length + second.length, 3_000);
 });

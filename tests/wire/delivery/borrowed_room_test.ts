@@ -1,5 +1,6 @@
 /** Queues that grow beyond `session_queue_bytes` with `borrow_queue_room`. */
 import assert from "node:assert/strict";
+import { memory } from "../../../src/platform/memory/account.ts";
 import { durable, left, nothingMore, subscribed, takenAll } from "../../support/clients.ts";
 import { House, overBoth, text } from "../../support/house.ts";
 import { publishNumbered } from "../../support/numbered.ts";
@@ -140,4 +141,31 @@ Deno.test("a restored burst that is larger than the budget arrives whole", async
   await send(house, "x", 20, PICTURE, 100);
   await house.time.pass(60_000);
   await gets(house, "x", 0, 120);
+});
+
+Deno.test("what an abandoned queue gathers after a start evicts nothing at max_bytes", async () => {
+  for (const options of [LINE, {}]) {
+    await using before = await House.open({ ...options, providerKeys: "max_bytes: 8MiB" });
+    for (const id of ["valve", "x"]) await absent(before, id);
+    await send(before, "valve", 10, 10);
+    await send(before, "x", 25);
+    await using house = await before.killed();
+    for (let round = 0; round < 25; round++) {
+      await send(house, "x", 8);
+      await house.time.pass(250);
+    }
+    assert.equal(house.counters.deliveriesEvicted, 0);
+    await gets(house, "valve", 0, 10);
+  }
+});
+
+Deno.test("a shortage of memory recalls only the room that takes memory", async () => {
+  for (const [provider, first] of [["sqlite", 0], ["memory", 29]] as const) {
+    await using house = await House.open({ ...LINE, provider, limits: "memory: 32MiB" });
+    await absent(house, "x");
+    await send(house, "x", 60);
+    Object.defineProperty(memory, "slowing", { value: true, configurable: true });
+    await house.time.pass(2_000).finally(() => delete memory.slowing);
+    await gets(house, "x", first, 60);
+  }
 });
