@@ -50,6 +50,9 @@ function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
 }
 
+/** Whether a restored queue had passed its limit while its client was connected, or away. */
+export type BacklogOrigin = "lag" | "absence";
+
 type BurstKey = Message | Offset;
 
 /**
@@ -156,6 +159,7 @@ export class Loan implements RoomBorrower {
   #restored: number | undefined;
   /** The value of `reader.progress` at the broker's start. */
   #restoredAt = -1;
+  #origin: BacklogOrigin = "lag";
   /** True while the borrowed room is only what a start assumed, and may stand for a burst. */
   #assumed = false;
 
@@ -209,11 +213,13 @@ export class Loan implements RoomBorrower {
    * messages, and may grow until its client returns. A queue that is larger than the pool may not,
    * or repeated restarts would let it grow without end.
    */
-  restored(): void {
+  restored(origin: BacklogOrigin): void {
+    this.#origin = origin;
     this.#restoredAt = this.reader.progress;
     this.#borrowAgain();
     const { excess } = this.list;
     if (excess <= this.bursts.limits.burstBytes) this.#restored = Math.max(0, excess);
+    if (this.bursts.room.lends) this.#yieldToOthers();
   }
 
   /** Lets the budget recall a restored queue's room. A queue far beyond the budget was a burst. */
@@ -243,18 +249,27 @@ export class Loan implements RoomBorrower {
     }
     if (!granted) this.shrink(Math.max(lent, trustedBytes(bursts.limits) + (this.#restored ?? 0)));
     bursts.makeRoom();
+    this.#yieldToOthers();
+  }
+
+  /** What a queue holds while the broker waits for its client must not evict the messages of others. */
+  #yieldToOthers(): void {
     if (!this.#seemsAbandoned) return;
-    // What it gathers while the broker waits for its client must not evict the messages of others.
-    bursts.room.whenStorageIsTight(this, () => {
-      if (this.#seemsAbandoned) this.#giveUp();
+    this.bursts.room.whenStorageIsTight(this, () => {
+      if (!this.#seemsAbandoned) return;
+      this.#giveUp();
+      this.#enforceLimit();
     });
   }
 
-  /** True if the client has not been back since the start, and its queue's excess has doubled. */
+  /**
+   * True if the client has not been back since the start, and its queue filled in its absence, may be
+   * in borrowed room, or has doubled its excess.
+   */
   get #seemsAbandoned(): boolean {
     const { reader } = this;
-    return this.#lent > (this.#restored ?? Infinity) && !reader.connected &&
-      reader.progress === this.#restoredAt;
+    if (reader.connected || reader.progress !== this.#restoredAt) return false;
+    return this.#origin === "absence" || this.#assumed || this.#lent > (this.#restored ?? Infinity);
   }
 
   #giveUp(): void {
@@ -295,7 +310,8 @@ export class Loan implements RoomBorrower {
     const { list } = this;
     const ofBurst = Math.max(list.excess, this.#lent);
     this.#borrow(most - this.#borrowed);
-    if (this.#assumed && (this.reader.connected || this.#lent > 0)) return;
+    const isBurst = this.#origin === "lag" || this.reader.connected || this.#lent > 0;
+    if (this.#assumed && isBurst) return;
     while (list.excess > ofBurst && list.length > 1) list.dropOldest();
   }
 

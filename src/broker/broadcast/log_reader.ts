@@ -8,7 +8,7 @@ import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
-import { type Borrower, Loan } from "../bursts.ts";
+import { type BacklogOrigin, type Borrower, Loan } from "../bursts.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { RowWriter } from "../session/row_writer.ts";
 import type { StoredQueue } from "../session/log_rows.ts";
@@ -300,10 +300,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   /** Called at startup, when the session's queue and its in-flight messages are complete. */
-  restored(): void {
+  restored(origin: BacklogOrigin): void {
     // A kill can turn in-flight messages into queued ones, which count less towards the limit.
     const unrecorded = this.maybeSentBelow > 0 ? this.session.outbox.queueBytes / 2 : 0;
-    if (this.excess + unrecorded > 0) this.#useLoan().restored();
+    if (this.excess + unrecorded > 0) this.#useLoan().restored(origin);
   }
 
   close(): void {

@@ -9,7 +9,7 @@ import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
 import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import { Serial } from "../../platform/async/serial.ts";
-import { type Borrower, type BurstReader, Loan } from "../bursts.ts";
+import { type BacklogOrigin, type Borrower, type BurstReader, Loan } from "../bursts.ts";
 import type { LogRows } from "../session/log_rows.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import { type MessageSource, screen } from "../session/sending.ts";
@@ -121,8 +121,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /** Called at startup, when the queue is complete. */
-  restored(): void {
-    if (this.excess > 0) this.#loan.restored();
+  restored(origin: BacklogOrigin): void {
+    if (this.excess > 0) this.#loan.restored(origin);
   }
 
   /** The requeue must already be recorded in storage. */

@@ -104,6 +104,37 @@ overBoth("at max_bytes, borrowed room costs no other session a message, and no c
   await gets(house, "a", 140, 160);
 });
 
+Deno.test("abandoned queues that grow after each of many restarts evict nothing", async () => {
+  await using house = await House.open({ ...LINE, providerKeys: "max_bytes: 16MiB" });
+  for (const id of ["valve", "a"]) await absent(house, id);
+  await absent(house, "member", "$share/g/b");
+  await house.time.pass(1_000);
+  await send(house, "valve", 10, 10);
+  for (let round = 0; round < 5; round++) {
+    for (const topic of ["a", "b"]) await send(house, topic, 40);
+    assert.equal(house.counters.deliveriesEvicted, 0);
+    await house.restart();
+  }
+  await gets(house, "valve", 0, 10);
+});
+
+for (const filter of ["x", "$share/g/x"]) {
+  Deno.test(`a restored burst of ${filter} that just fits the budget outlasts other traffic`, async () => {
+    await using house = await House.open({
+      ...LINE,
+      providerKeys: "max_bytes: 16MiB",
+      channels: "log: {type: append}",
+    });
+    using lagging = (await durable(house, "x", { properties: { receiveMaximum: 1 } })).client;
+    await subscribed(lagging, filter);
+    await send(house, "x", 75);
+    await house.restart();
+    await send(house, "log/x", 40);
+    assert.deepEqual([dropped(house), house.counters.sharesDropped.get("backlog_full")], [0, 0]);
+    await gets(house, "x", 0, 75);
+  });
+}
+
 Deno.test("borrowed room is returned when the disk fills", async () => {
   await using house = await House.open(LINE);
   await absent(house, "x");
