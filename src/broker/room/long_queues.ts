@@ -2,11 +2,13 @@
  * Bounds the memory of all long queues together. `limits.session_queue_bytes` bounds only each one,
  * so a few hundred sessions with a raised limit could fill the memory and get everybody refused.
  */
-import { OWED_PLACE_BYTES } from "../broadcast/owed.ts";
 import { USUAL_QUEUE_BYTES } from "./budget.ts";
 
 /** What lies beyond the usual size may always take this part of the memory limit. */
 const SHARE_OF_MEMORY = 1 / 32;
+
+/** One call drops at most one message for so many wanted bytes, which an unshared place frees. */
+const WANTED_BYTES_PER_DROP = 20;
 
 /** A queue is measured again after it has lost this part of its messages. */
 const STEP = 1 / 64;
@@ -47,7 +49,7 @@ export function shortenQueues(
     // What a shorter queue leaves of its equal part goes to the longer ones.
     const part = left / (long.length - index);
     // Shared places free almost nothing, and dropping millions at once would stall the broker.
-    const most = dropped + (wanted / OWED_PLACE_BYTES - dropped) / (long.length - index);
+    const most = dropped + (wanted / WANTED_BYTES_PER_DROP - dropped) / (long.length - index);
     let extra = extraMemory(queue);
     for (; extra > part && dropped < most; extra = extraMemory(queue)) {
       // Places differ in their memory, so the first drops may free all that is wanted.
