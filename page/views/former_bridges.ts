@@ -10,7 +10,7 @@ interface FormerBridgeRow {
 }
 
 function contents(messages: number | null): string {
-  if (messages === null) return "a buffer that cannot be read";
+  if (messages === null) return "messages that cannot be read";
   return `${exact(messages)} unsent ${messages === 1 ? "message" : "messages"}`;
 }
 
@@ -18,7 +18,7 @@ const FORMER: List<FormerBridgeRow> = {
   id: "former-bridges",
   title: "Bridges that are no longer configured",
   route: "overview/former-bridges",
-  about: "Nothing sends or deletes their messages. " +
+  about: "Nothing sends their messages. " +
     "To send them, put the bridge or webhook back with its old name and filters. Its peer may differ.",
   key: (row) => row.bridge,
   hint: false,
@@ -34,7 +34,8 @@ const FORMER: List<FormerBridgeRow> = {
       danger: true,
       body: { bridge },
       question: `Drop what waits for ${bridge}?`,
-      consequence: `This deletes ${contents(messages)}, and cannot be undone.`,
+      consequence: `This gives up ${contents(messages)}, and cannot be undone. ` +
+        "The buffers and positions of the bridge are deleted. Channels keep their records.",
       done: () => `${bridge} was dropped.`,
     }),
 };

@@ -1618,7 +1618,7 @@ paths:
       tags: [actions]
       summary: Delete the messages that wait for a bridge or webhook which is no longer configured.
       description: >-
-        Its buffers go. Channels keep their records and its positions. A configured bridge is refused with 409.
+        Its buffers and its positions in append channels go. Channels keep their records. A configured bridge is refused with 409.
       requestBody:
         required: true
         content:

@@ -1,6 +1,6 @@
 /** Renames and removes a webhook that has waiting messages, on any provider. */
 import assert from "node:assert/strict";
-import { type InProcessServer, rulesOf, type Sent } from "../support/server.ts";
+import { DAY, type InProcessServer, rulesOf, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
 
@@ -9,7 +9,10 @@ export async function assertFormerBridges(t: Deno.TestContext, server: InProcess
   const rule = rulesOf(t);
   using receiver = new Receiver();
   const named = (name?: string) => ({
-    more: name && `bridges: {${name}: ${JSON.stringify(receiver.webhook(["a/#", "b/#"]))}}`,
+    more: name &&
+      `bridges: {${name}: ${
+        JSON.stringify(receiver.webhook(["a/#", "b/#", "log/a/#", "log/+/1"]))
+      }}`,
   });
   const passUntil = (what: string, holds: () => unknown) =>
     until(what, () => server.time.pass(50).then(holds));
@@ -37,7 +40,8 @@ export async function assertFormerBridges(t: Deno.TestContext, server: InProcess
     assert.deepEqual(told, expected.map(String));
   };
   const drop = (bridge: string) => server.act("drop-bridge", { bridge });
-  server.configure(named("office"));
+  const channels = "log: {type: append, filter: log/#, start: tail, retention_period: 1d}";
+  server.configure({ ...named("office"), channels });
   await server.start();
 
   await rule("a rename is a problem, also after a restart, until the name returns", async () => {
@@ -93,4 +97,68 @@ export async function assertFormerBridges(t: Deno.TestContext, server: InProcess
       },
     );
   }
+
+  for (const way of ["reload", "restart"]) {
+    const changeTo = (name?: string) => {
+      server.configure(named(name));
+      return way === "reload" ? reloadAs(name) : server.restart();
+    };
+    await rule(
+      `a channel's unsent records count after a ${way}, and later ones do not`,
+      async () => {
+        receiver.answer = () => 503;
+        await publish("log/a/1", "log/other", "log/b/1");
+        await changeTo(way);
+        await assertWaiting(["office", 2]);
+        await publish("log/a/2");
+        await assertSends("log/a/2");
+        await publish("log/other");
+        await changeTo();
+        await publish("log/a/3");
+        await server.restart();
+        await assertWaiting(["office", 2]);
+        await changeTo("office");
+        await assertWaiting();
+        await assertSends("log/a/1", "log/a/2", "log/a/3", "log/b/1");
+      },
+    );
+  }
+
+  const log = () => server.broker.routes.channel("log").store;
+  await rule("a drop forgets positions and parked topics, and deletes no record", async () => {
+    receiver.answer = ({ records }) =>
+      records.some(({ topic }) => topic === "log/a/bad") ? 400 : 204;
+    await publish("log/a/bad", "log/a/good");
+    await passUntil("the parking", async () => {
+      const { parked_topics, lag_records } = await bridge();
+      return parked_topics === 1 && lag_records === 1;
+    });
+    receiver.accepted.length = 0;
+    receiver.answer = () => 503;
+    await publish("log/b/1", "a/1");
+    await reloadAs();
+    await assertWaiting(["office", 3]);
+    const before = [log().bytes(), log().positionCount()];
+    assert.equal(await drop("office"), 200);
+    await server.restart();
+    await assertWaiting();
+    assert.deepEqual([log().bytes(), log().positionCount() + 2], before);
+    await reloadAs("office");
+    await publish("log/a/4");
+    await assertSends("log/a/4");
+    assert.deepEqual(await server.problems("bridge_loss"), []);
+  });
+
+  await rule("the problem ends when retention has deleted the records", async () => {
+    receiver.answer = () => 503;
+    await publish("log/a/5");
+    await reloadAs();
+    await assertWaiting(["office", 1]);
+    await server.time.leap(2 * DAY);
+    await passUntil("the deletion", () => log().bytes() === 0);
+    await publish("log/a/6");
+    await assertWaiting();
+    await server.restart();
+    await assertWaiting();
+  });
 }

@@ -37,3 +37,19 @@ Deno.test("the damaged buffer of a former MQTT bridge stops no start, and its dr
   }
   assert.deepEqual(await server.problems("former_bridge"), []);
 });
+
+Deno.test("a position from an earlier release raises nothing, and a site without bridges gets no note", async () => {
+  await using server = await InProcessServer.start({
+    provider: "sqlite",
+    channels: "log: {type: append, filter: log/#}",
+  });
+  const log = () => server.broker.routes.channel("log");
+  const position = { reader: "bridge:old log/#", offset: 1, expiry: 0, lastSeen: 0n };
+  await log().store.savePosition(position, "answering");
+  await server.publish(["log/1", "1"], ["log/2", "2"]);
+  await server.restart();
+  assert.ok(log().store.hasPosition(position.reader));
+  assert.deepEqual(await server.problems("former_bridge"), []);
+  assert.throws(() => log().provider.latest("$saguin/bridges"));
+  assert.ok(!log().provider.unopened.includes("$saguin/bridges"));
+});

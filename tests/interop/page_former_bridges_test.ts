@@ -34,7 +34,7 @@ Deno.test("the warning of a former webhook leads to its drop, though no bridge i
     await assertFits(browser, width);
   }
   await browser.click("#former-bridges-list button.danger");
-  await browser.until("dialog", "This deletes 2 unsent messages");
+  await browser.until("dialog", "This gives up 2 unsent messages");
   await browser.click("#confirm");
   await browser.until("body", "office was dropped");
   assert.deepEqual(await server.problems("former_bridge"), []);

@@ -43,6 +43,17 @@ export function cameOver(bridge: string, { bridge: path }: BorrowedMessage): boo
   return path.startsWith(bridge) && (path.length === bridge.length || path[bridge.length] === "@");
 }
 
+/** Returns true if a rule of an MQTT bridge can forward `message` without causing a loop. */
+export function mayCross(
+  bridge: string,
+  { relay }: Pick<BridgeRule, "relay">,
+  relays: Relays,
+  message: BorrowedMessage,
+): boolean {
+  return relays.mayLeave(message) ||
+    relay && !cameOver(bridge, message) && !relays.returned(message.bridge);
+}
+
 export class OutboundRule {
   readonly sources: BridgeSource[] = [];
   /** One for each `append` channel. */
@@ -93,9 +104,8 @@ export class OutboundRule {
    * this broker before. Nothing comes back over a webhook, so it forwards every message.
    */
   mayLeave(message: BorrowedMessage): boolean {
-    if (this.deps.settings.webhook !== undefined || this.relays.mayLeave(message)) return true;
-    return this.settings.relay && !cameOver(this.deps.settings.name, message) &&
-      !this.relays.returned(message.bridge);
+    const { name, webhook } = this.deps.settings;
+    return webhook !== undefined || mayCross(name, this.settings, this.relays, message);
   }
 
   /** The filters of the earlier rules that take some of this one's topics. */

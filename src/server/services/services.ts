@@ -206,7 +206,7 @@ export class Services {
     await this.identities.join(broker);
     await operations?.join();
     await bridges?.join(broker);
-    this.#formerBridges = new FormerBridges(home, earlierStores(home, storage), this.context.log);
+    this.#formerBridges = new FormerBridges(broker, home, earlierStores(home, storage));
     await this.#formerBridges.configure(this.configuration.bridges);
     await ingest?.join(broker, providers);
     await this.#alerts.join();

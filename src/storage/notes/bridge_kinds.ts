@@ -141,6 +141,21 @@ export const RULE_LIST = noteKind({
   effect: "the bridge finds its earlier rules by their positions",
 });
 
+/** The bridges that read `append` channels. One that has left has the ends of its channels by then. */
+export const BRIDGE_ROSTER = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^roster$/,
+  shape: listOf(fields(
+    {
+      name: text,
+      isWebhook: flag,
+      rules: listOf(fields({ filter, relay: flag }, { topic: text })),
+    },
+    { ends: listOf(tuple(text, count)) },
+  )),
+  effect: "nothing warns of the records that a renamed or removed bridge has left in channels",
+});
+
 export const RETRY_BUDGET = noteKind({
   store: BRIDGE_NOTES,
   topics: /^[^/]+\/parked\/budget$/,

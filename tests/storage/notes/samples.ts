@@ -109,6 +109,10 @@ export const SAMPLES: readonly Sample[] = [
     rules: [{ filter: "log/#", topic: "north/$#" }, { filter: "#" }, { filter: "a", topic: "" }],
     buffers: ["$bridge/up north/9df481f9f08c"],
   }),
+  samples(bridge.BRIDGE_ROSTER, "roster", [
+    { name: "up", isWebhook: false, rules: [{ filter: "log/#", topic: "north/$#", relay: true }] },
+    { name: "office", isWebhook: true, rules: [{ filter: "#", relay: false }], ends: [["log", 8]] },
+  ]),
   samples(bridge.RETRY_BUDGET, "up/parked/budget", { bytes: -10.5, ms: MS }),
   samples(bridge.BRIDGE_LOSSES, "up/losses/recent", { causes: {}, settled: [] }, {
     causes: { retention: { records: 40, atMost: false } },
