@@ -7,7 +7,7 @@ import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
-import { type Borrower, Loan } from "../bursts.ts";
+import { type Borrower, Loan } from "../room/loan.ts";
 import { type LogReader, logReaders, memoryFallbacks } from "./log_reader.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import {

@@ -8,7 +8,7 @@ import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
-import { type BacklogOrigin, type Borrower, Loan } from "../bursts.ts";
+import { type BacklogOrigin, type Borrower, Loan } from "../room/loan.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { RowWriter } from "../session/row_writer.ts";
 import type { StoredQueue } from "../session/log_rows.ts";

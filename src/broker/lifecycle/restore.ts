@@ -19,7 +19,7 @@ import { restoredEntry } from "../session/window.ts";
 import { rangesEnd } from "../../storage/sessions/acknowledged_ranges.ts";
 import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
-import type { BacklogOrigin } from "../bursts.ts";
+import type { BacklogOrigin } from "../room/loan.ts";
 import { shrinkOffline } from "./registry.ts";
 import { NO_SESSION } from "../session/session_record.ts";
 

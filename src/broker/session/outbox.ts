@@ -10,7 +10,7 @@ import {
   type WindowEntry,
   type WindowSource,
 } from "./window.ts";
-import type { BurstReader } from "../bursts.ts";
+import type { BurstReader } from "../room/loan.ts";
 import { Batches } from "../room/batches.ts";
 import { type RoomBudget, USUAL_QUEUE_BYTES } from "../room/budget.ts";
 import { memory } from "../../platform/memory/account.ts";

@@ -9,7 +9,7 @@ import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
 import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import { Serial } from "../../platform/async/serial.ts";
-import { type BacklogOrigin, type Borrower, type BurstReader, Loan } from "../bursts.ts";
+import { type BacklogOrigin, type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { LogRows } from "../session/log_rows.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import { type MessageSource, screen } from "../session/sending.ts";

@@ -1,6 +1,6 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Message } from "../../storage/record.ts";
-import { type Borrower, type BurstReader, Loan } from "../bursts.ts";
+import { type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { Context } from "../context.ts";
 import { ENTRY_BYTES } from "../session/window.ts";
 import type { Outgoing } from "../session/outgoing.ts";
