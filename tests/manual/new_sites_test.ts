@@ -86,7 +86,10 @@ Deno.test("each way to begin a site gives the same values for the keys of the li
   for (const [name, begin] of Object.entries(WAYS)) {
     await t.step(name, async () => {
       await using site = new FirstHour();
-      assert.deepEqual(await valuesInForce(site, ...await begin(site)), expected);
+      const wanted = new Map(expected);
+      // The conversion writes `session_queue_bytes`, which takes the place of borrowing.
+      if (name === "--from-mosquitto") wanted.set("broker.limits.borrow_queue_room", false);
+      assert.deepEqual(await valuesInForce(site, ...await begin(site)), [...wanted]);
     });
   }
 });
