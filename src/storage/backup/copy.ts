@@ -193,7 +193,8 @@ function beginReading(
 export function surelyFits(source: string, folder: string): boolean {
   const real = behindLinks(source);
   const [bytes, logBytes] = [real, `${real}-wal`].map((path) => lookAt(path)?.size ?? 0);
-  return freeSpaceOf(statfsSync(folder)).available >= bytes + 2 * logBytes + LEFT_FOR_BROKER_BYTES;
+  const spare = Math.min(bytes + logBytes, LEFT_FOR_BROKER_BYTES);
+  return freeSpaceOf(statfsSync(folder)).available >= bytes + 2 * logBytes + spare;
 }
 
 /** Measures the disk now. The returned check keeps a backup from filling the broker's disk. */
