@@ -46,7 +46,8 @@ export async function passwd(
     const edited = await edit(before ?? "", command, on);
     if ("fault" in edited) return refuse(on, command, edited.fault);
     writePasswordFile(command.file, edited.text);
-    if (isTerminal) on.stderr(NEEDS_RELOAD);
+    // No running broker uses a file that did not exist.
+    if (isTerminal && before !== undefined) on.stderr(NEEDS_RELOAD);
     return DONE;
   } catch (error) {
     if (!(error instanceof Error) || !(error.name in Deno.errors)) throw error;

@@ -220,7 +220,9 @@ Deno.test("on a terminal, a change mentions the reload", () =>
         [SECRET],
         isTerminal,
       )).stderr;
+    assert.equal(await stderrOf("add", true), "", "the file is new");
     assert.equal(await stderrOf("add", false), "");
+    assert.match(await stderrOf("add", true), /^note: .* reload/);
     assert.equal(await stderrOf("list", true), "");
     assert.match(await stderrOf("delete", true), /^note: .* reload/);
     assert.doesNotMatch(await stderrOf("delete", true), /reload/);
