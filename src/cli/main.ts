@@ -96,6 +96,9 @@ export function realDependencies(
 
 export async function main(argv: readonly string[], given: Dependencies): Promise<number> {
   const on = hidingPasswords(given);
+  if (argv[0] === "--setup-step") {
+    return await (await import("./setup/steps.ts")).setupStep(argv.slice(1), on);
+  }
   const command = readArguments(argv);
   if ("refusal" in command) {
     on.stderr(`saguin: ${command.refusal}\n`);

@@ -1,0 +1,31 @@
+/**
+ * Implements `--setup-step NAME ARGUMENT...`, through which `saguin-setup` reads and writes YAML and
+ * databases. The script and the executable are of one build, so the steps are no public interface,
+ * and `--help` leaves them out.
+ */
+import { visible } from "../../platform/text/visible.ts";
+import type { Dependencies } from "../main.ts";
+
+/**
+ * Prints its facts as lines of `NAME VALUE`, and returns the exit code.
+ * @throws Error with a sentence for the user
+ */
+type SetupStep = (operands: readonly string[], on: Dependencies) => number | Promise<number>;
+
+const STEPS: Readonly<Record<string, SetupStep>> = {};
+
+export async function setupStep(
+  [name = "", ...operands]: readonly string[],
+  on: Dependencies,
+): Promise<number> {
+  try {
+    if (!Object.hasOwn(STEPS, name)) throw new Error("--setup-step is only for saguin-setup");
+    // The service has none of the caller's variables.
+    const options = { ...on.options, overrides: { variables: {} } };
+    return await STEPS[name](operands, { ...on, options });
+  } catch (error) {
+    if (!(error instanceof Error)) throw error;
+    on.stderr(`saguin-setup: ${error.message.split("\n").map(visible).join("\n")}\n`);
+    return 1;
+  }
+}
