@@ -43,7 +43,8 @@ function* neededBy(configuration: Configuration): Generator<Needed> {
     if (provider.type === "sqlite") {
       const shared = ((provider.fileMode ?? 0) & ~PRIVATE) !== 0;
       yield around(`${key}.file_path`, provider.filePath, shared ? REACHABLE : PRIVATE);
-      const folder = provider.backupDir;
+      // Its disk may hang, or be absent and leave an empty mount point.
+      const folder = provider.backupMayFail ? undefined : provider.backupDir;
       if (folder !== undefined) yield { by: `${key}.backup_dir ${folder}`, folder, mode: PRIVATE };
     } else if (provider.type === "memory" && provider.snapshotDir !== undefined) {
       const folder = provider.snapshotDir;

@@ -61,6 +61,8 @@ Deno.test("the least configuration has every default of the table", () => {
           backupIntervalMs: 86_400_000,
           backupKeep: 7,
           backupCheck: "full",
+          backupFiles: undefined,
+          backupMayFail: undefined,
           acknowledge: "committed",
           publishCommit: { kind: "collecting" },
           readConnections: 2,
