@@ -78,7 +78,7 @@ export async function bundle(
   const directory = `${work}/program-${kind}`;
   removeTree(stage);
   removeTree(directory);
-  for (const name of SOURCES) copyTree(`${root}/${name}`, `${stage}/${name}`);
+  for (const name of SOURCES) stageTree(`${root}/${name}`, `${stage}/${name}`);
   const version = `${stage}/src/version.ts`;
   Deno.writeTextFileSync(version, stamped(Deno.readTextFileSync(version), kind, revision));
   Deno.writeTextFileSync(`${stage}/src/notices.ts`, noticesModule(notices));
@@ -104,6 +104,14 @@ export async function bundle(
     Deno.writeTextFileSync(`${directory}/${name}`, written);
   }
   return { directory, files };
+}
+
+/**
+ * The minifier (esbuild 0.25.5) inlines a `using` variable that is used only once, and so never closes
+ * its file or socket. A second mention prevents that, and leaves no code behind.
+ */
+function withKeptDisposal(source: string): string {
+  return source.replace(/^ *(?:await )?using (\w+)(?= =|:)/gm, "void (() => $1);$&");
 }
 
 /**
@@ -174,12 +182,13 @@ export function removeTree(path: string): void {
   }
 }
 
-function copyTree(from: string, to: string): void {
+function stageTree(from: string, to: string): void {
   if (!Deno.statSync(from).isDirectory) {
     Deno.mkdirSync(to.slice(0, to.lastIndexOf("/")), { recursive: true });
-    Deno.copyFileSync(from, to);
+    if (!from.endsWith(".ts")) Deno.copyFileSync(from, to);
+    else Deno.writeTextFileSync(to, withKeptDisposal(Deno.readTextFileSync(from)));
     return;
   }
   Deno.mkdirSync(to, { recursive: true });
-  for (const { name } of Deno.readDirSync(from)) copyTree(`${from}/${name}`, `${to}/${name}`);
+  for (const { name } of Deno.readDirSync(from)) stageTree(`${from}/${name}`, `${to}/${name}`);
 }

@@ -11,14 +11,9 @@ const EXAMINED_BYTES = 1024 * 1024;
 
 /** Returns a database's `created_at`, or undefined if a salvage has lost it. */
 export function createdAtOf(path: string): string | undefined {
-  // The minifier would inline a `using` together with `meta`, and leave the file open.
-  const database = openWaiting(path, { readOnly: true });
-  try {
-    const meta = database.prepare("SELECT CAST(created_at AS TEXT) AS at FROM meta").get();
-    return meta?.at as string | undefined;
-  } finally {
-    database.close();
-  }
+  using database = openWaiting(path, { readOnly: true });
+  const meta = database.prepare("SELECT CAST(created_at AS TEXT) AS at FROM meta").get();
+  return meta?.at as string | undefined;
 }
 
 /** @param backups in the order of their numbers */

@@ -24,13 +24,10 @@ export async function unconfiguredSnapshots(
     if (configured.some(({ channel }) => channel === name)) continue;
     try {
       using opened = new ChannelFile(`${directory.path}/${file}`, true);
-      // The minifier would inline the `using` into a following `const`, and leave the file open.
-      found.push({
-        name,
-        stores: opened.channels.map(({ name, kind, contents }) => (
-          { channel: name, kind, entries: contents.records }
-        )),
-      });
+      const stores = opened.channels.map(({ name, kind, contents }) => (
+        { channel: name, kind, entries: contents.records }
+      ));
+      found.push({ name, stores });
     } catch (error) {
       found.push({ name, stores: [], fault: `snapshot ${file}: ${errorText(error)}` });
     }
