@@ -16,6 +16,9 @@ import { TLS_CURVES } from "../../platform/tls/signature.ts";
 import { ClientTrust, NO_REVOCATIONS, type Revocations, revokedBy } from "./client_trust.ts";
 import { authoritiesWarning, revocationWarnings } from "./trust_warnings.ts";
 
+/** packaging/setup/certificates.sh gives its certificates this organisation. */
+const SETUP_SUBJECT = /^O=saguin-setup$/m;
+
 interface CertificateValidity {
   readonly begins: Date;
   readonly expires: Date;
@@ -24,6 +27,8 @@ interface CertificateValidity {
 export interface TlsStatus extends CertificateValidity {
   /** What cannot work as it is written, though the listener can open. */
   readonly warnings: readonly TlsFault[];
+  /** The command that renews the certificate, if the setup has made it. */
+  readonly renewedBy: string | undefined;
 }
 
 /** The texts of a listener's certificate, key and chain, by the paths of their files. */
@@ -152,8 +157,9 @@ export function certificateWarnings(
     const warnings = [...material.warnings];
     const state = certificateState(material, Date.now());
     if (state !== "valid") {
+      const how = material.renewedBy === undefined ? "" : ` with: ${material.renewedBy}`;
       const says = `${state === "expired" ? "expired" : "expires"} at ` +
-        `${material.expires.toISOString()}; renew it`;
+        `${material.expires.toISOString()}; renew it${how}`;
       warnings.unshift({ key: "cert_file", file: listener.tls.certFile, says });
     }
     return warnings.map(({ key, file, says }) => `${listener.path}.tls.${key}: ${file} ${says}`);
@@ -202,6 +208,9 @@ export class TlsFiles {
       },
       begins: (own as X509Certificate).validFromDate,
       expires: (own as X509Certificate).validToDate,
+      renewedBy: SETUP_SUBJECT.test((own as X509Certificate).subject)
+        ? "sudo saguin-setup"
+        : undefined,
       trust: new ClientTrust(authorities, revoked!, tls.requireCrl),
       pair: new Map(pairFiles(tls).map(([, file]) => [file, this.#texts.get(file)!])),
       warnings,

@@ -61,8 +61,12 @@ export class CertificateWatch {
 
   warn(listeners = this.listeners): void {
     const { log } = this.context;
-    for (const { listener, expires, state } of this.#certificates(listeners)) {
-      const fields = { listener, expires: expires.toISOString() };
+    for (const { listener, expires, state, renewedBy } of this.#certificates(listeners)) {
+      const fields = {
+        listener,
+        expires: expires.toISOString(),
+        ...renewedBy && { renew_with: renewedBy },
+      };
       if (state === "expired") log.warn("the certificate of a listener has expired", fields);
       if (state === "expiring") log.warn("the certificate of a listener expires soon", fields);
     }
@@ -87,14 +91,14 @@ export class CertificateWatch {
 
   #expiries(): Problem[] {
     return this.#certificates().filter(({ state }) => state !== "valid").map((
-      { listener, expires, state },
+      { listener, expires, state, renewedBy },
     ) => ({
       kind: "certificate",
       severity: state === "expired" ? "critical" : "warning",
       subject: "",
       alert: { subject: listener },
       text: `The certificate of ${listener} ${state === "expired" ? "expired" : "expires"} on ` +
-        expires.toISOString().slice(0, 10),
+        expires.toISOString().slice(0, 10) + (renewedBy ? `. Renew it with: ${renewedBy}` : ""),
     }));
   }
 
@@ -119,9 +123,12 @@ export class CertificateWatch {
   #certificates(listeners = this.listeners) {
     const now = toMilliseconds(this.context.clock.wall());
     return listeners.flatMap(({ configuration: { path }, validity }) =>
-      validity === undefined
-        ? []
-        : [{ listener: path, expires: validity.expires, state: certificateState(validity, now) }]
+      validity === undefined ? [] : [{
+        listener: path,
+        expires: validity.expires,
+        renewedBy: validity.renewedBy,
+        state: certificateState(validity, now),
+      }]
     );
   }
 }
