@@ -186,6 +186,10 @@ export function textField(
 
 interface EditForm extends Submission {
   readonly fields: Content;
+  /** Says what Save will do. It stays in view with the buttons while the fields scroll. */
+  readonly summary?: Content;
+  /** True while Save waits for a choice. */
+  readonly isIncomplete?: boolean;
   /** A button that stands beside Save. */
   readonly beside?: Content;
   readonly below?: Content;
@@ -198,7 +202,7 @@ interface EditForm extends Submission {
 export function showEditForm(title: string, form: () => EditForm): void {
   const saving = new Saving();
   const dialog = (): Content => {
-    const { edit, done, fields, beside, below } = form();
+    const { edit, done, fields, summary, isIncomplete, beside, below } = form();
     const removal = REMOVALS[edit.change];
     const label = removal ?? (edit.change === "put-back" ? "Put back" : "Save");
     const onsubmit = async (event: Event) => {
@@ -219,13 +223,18 @@ export function showEditForm(title: string, form: () => EditForm): void {
         "form",
         { key: "edit", onsubmit },
         fields,
-        saving.refusal(edit),
         h(
           "footer",
-          { key: "buttons" },
+          { key: "buttons", class: summary && "in-view" },
+          saving.refusal(edit),
+          summary,
           h("button", { type: "button", onclick: closeDialog }, "Cancel"),
           beside,
-          saving.button(label, { id: "confirm", class: removal && "danger" }),
+          saving.button(label, {
+            id: "confirm",
+            class: removal && "danger",
+            disabled: isIncomplete,
+          }),
         ),
       ),
       below,

@@ -70,7 +70,7 @@ interface SectionOptions {
   readonly table?: OpenTable;
   /** The column for pins and alerts, if the first source only stands in for it. */
   readonly stored?: PlotSource;
-  /** The value that an alert's form begins with if the plot has none. */
+  /** The last value for an alert's form, if the plot has none. */
   readonly lastValue?: string | number;
   readonly footer?: Content;
 }
@@ -95,6 +95,9 @@ export function plotSectionOf(
   const trace = data?.traces[0];
   const state = trace?.changes.findLast(([, state]) => state !== NO_STATE)?.[1];
   const value = state ?? trace?.points.at(-1)?.last ?? lastValue;
+  const hasOtherNumbers = !!trace?.points.some(({ min, max }) =>
+    min !== 0 && min !== 1 || max !== 0 && max !== 1
+  );
   const hasMarks = groups.some(({ picture }) =>
     picture.curve.extent && [picture.below ?? []].flat().length > 0
   );
@@ -145,7 +148,7 @@ export function plotSectionOf(
             groups.flatMap(({ picture }) => picture.note ?? []),
           ),
         table && !stored.source && !isRemoved(table.table) &&
-          ruleButton(table, { field: stored.field, kind: data?.kind, value }),
+          ruleButton(table, { field: stored.field, kind: data?.kind, value, hasOtherNumbers }),
       ),
     ),
     feeds.slice(1).map(({ body }, i) => addedValue(plot, i + 1, body)),

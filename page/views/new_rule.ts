@@ -7,8 +7,6 @@ import {
   isInfluxTag,
   MESSAGES_WITHOUT_REPEAT,
 } from "../../src/operations/topics/device_fields.ts";
-import { soundsLikePresence, soundsLikeState } from "../../src/operations/topics/measurements.ts";
-import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import { code, howToReload, steps } from "../closed.ts";
 import { copyButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -27,16 +25,13 @@ import type { OpenTable, SelectedTable } from "../open_table.ts";
 import { hasNoRow } from "../plot/before_rows.ts";
 import { state } from "../state.ts";
 import { alertReceivers } from "./alert_receivers.ts";
+import { conditionsFor, firstDraft, type Plotted } from "./rule_choices.ts";
 import {
   alertTopic,
   columnFor,
   conditionFields,
   conditionKeys,
-  draftOf,
   KEEP_FIRING,
-  ON_NUMBERS,
-  ON_TEXTS,
-  type RuleCondition,
   type RuleDraft,
   type RuleScope,
   scopeFields,
@@ -46,13 +41,7 @@ import {
   unlessEmpty,
 } from "./rule_form.ts";
 import { fieldsFor, firstRowNote, previewFeed, previewSection } from "./rule_preview.ts";
-
-/** What a plot shows. `value` is its last reading. */
-interface Plotted {
-  readonly field: string;
-  readonly kind?: string;
-  readonly value?: number | string | boolean | null;
-}
+import { missingChoice, type RuleCondition, ruleSentence } from "./rule_sentence.ts";
 
 /** A rule's name may have 64 characters. This leaves room for a number. */
 const LONGEST_NAME = 50;
@@ -105,25 +94,6 @@ function usualBy({ items }: SelectedTable, fields: readonly FieldFacts[]): strin
   // A table's tags may be those of another topic, and a rule ignores readings without its `by`.
   if (first === undefined) return items.find((item) => !isInfluxTag(item)) ?? "";
   return first.distinct === 1 && differingTags(known)[0] || first.name;
-}
-
-/** A device that reconnects is dead for a moment. */
-const RECONNECTING = "2m";
-
-/** Returns the conditions that suit a plot, and the one to begin with. */
-function conditionsFor(source: SelectedTable, { field, kind, value }: Plotted) {
-  const isText = typeof value === "string" ||
-    typeof value !== "number" &&
-      source.columns.some(({ name, type }) => name === field && type === "TEXT");
-  const isState = isText || kind === "state" || typeof value === "boolean";
-  const mayBeState = isState || value === 0 || value === 1;
-  const topics = source.selection.topic ? [source.selection.topic] : source.filters;
-  const isStatus = mayBeState && (source.single !== undefined || soundsLikeState(field)) &&
-    topics.every((topic) => soundsLikePresence(topic.split("/").at(-1)!));
-  const offered = new Set([...isText ? [] : ON_NUMBERS, ...mayBeState ? ON_TEXTS : []]);
-  if (whyNoSilence(source) === undefined) offered.add("silent_for");
-  const first: RuleCondition = isStatus ? "not_equals" : isState ? "equals" : "above";
-  return { offered: [...offered], first, isText };
 }
 
 function ruleOf(
@@ -246,20 +216,14 @@ function showSaved(saved: SavedRule, awaitsRow: boolean): void {
 
 function addRule(source: OpenTable, plotted: Plotted): void {
   const { field, value } = plotted;
-  const { offered, first, isText } = conditionsFor(source, plotted);
-  const firstDraft = (condition: RuleCondition) => {
-    if (condition === "silent_for") return draftOf(condition, "6h");
-    if (condition === "equals") return draftOf(condition, String(value ?? (isText ? "" : 0)));
-    // The last value may be that of a dead device, so the user picks the healthy one.
-    if (condition === "not_equals") return draftOf(condition, "", RECONNECTING);
-    return draftOf(condition, String(withFewDecimals(Number(value ?? 0))), "10m");
-  };
-  let draft = firstDraft(first);
+  const { offered, first, usualLimit } = conditionsFor(source, plotted);
+  if (whyNoSilence(source) === undefined) offered.push("silent_for");
+  let draft = firstDraft(first, usualLimit);
   const choose = (condition: RuleCondition) => {
     const keepsLimit = [condition, draft.condition].every((each) =>
       ["above", "below"].includes(each)
     );
-    draft = keepsLimit ? { ...draft, condition } : firstDraft(condition);
+    draft = keepsLimit ? { ...draft, condition } : firstDraft(condition, usualLimit);
   };
   let typedName: string | undefined;
   let typedKeepFiring: string | undefined;
@@ -283,7 +247,7 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     const preview = previewFeed(rule);
     const subject = subjectOf(rule, source);
     const name = typedName?.trim() ?? unusedName(subject, draft.condition);
-    const seen = preview.body?.has_rows === false
+    const seen = preview.body?.values.length === 0 && chosen.topic === undefined
       ? [`${value ?? ""}`].filter(Boolean)
       : preview.body?.values;
     const fields = [
@@ -296,24 +260,30 @@ function addRule(source: OpenTable, plotted: Plotted): void {
       scopeNote(source, rule),
       ruleNote(source, rule),
     ];
-    return { name, rule, fields, lines: ruleLines({ name, rule }) };
+    const summary = ruleSentence(subject, rule, preview);
+    const isIncomplete = missingChoice(rule) !== undefined;
+    return { name, rule, fields, summary, isIncomplete, lines: ruleLines({ name, rule }) };
   };
   if (!maySave()) {
     return showDetails("Add an alert", () => {
-      const { fields, lines } = form();
-      const toCopy = wouldExpand(lines) ? whyNoLines() : [snippet(lines), howToApply()];
-      return { more: [fields, toCopy, howToGetSave()] };
+      const { fields, summary, isIncomplete, lines } = form();
+      const toCopy = wouldExpand(lines)
+        ? whyNoLines()
+        : isIncomplete
+        ? h("pre.quiet", null, lines)
+        : [snippet(lines), howToApply()];
+      return { more: [fields, summary, toCopy, howToGetSave()] };
     });
   }
   showEditForm("Add an alert", () => {
-    const { name, rule, fields, lines } = form();
+    const { name, rule, lines, ...shown } = form();
     return {
-      fields,
+      ...shown,
       edit: { change: "add-rule", name, rule },
       done: () => showSaved({ name, rule }, hasNoRow(source) && chosen.topic === undefined),
       ...wouldExpand(lines)
         ? { below: whyNoLines() }
-        : { beside: copyButton(lines), below: byHand(lines) },
+        : { beside: !shown.isIncomplete && copyButton(lines), below: byHand(lines) },
     };
   });
 }

@@ -6,16 +6,14 @@ import { isNumeric, singleOf, type TableRow } from "../open_table.ts";
 import { state } from "../state.ts";
 import { type ExampleField, ruleDeviceMenu } from "./device_menu.ts";
 import { fieldsFor, previewFeed, previewSection } from "./rule_preview.ts";
-
-export const CONDITIONS = {
-  above: "is above",
-  below: "is below",
-  equals: "equals",
-  not_equals: "is not",
-  silent_for: "has been silent for",
-};
-
-export type RuleCondition = keyof typeof CONDITIONS;
+import {
+  CONDITIONS,
+  conditionsOf,
+  missingChoice,
+  type RuleCondition,
+  ruleSentence,
+} from "./rule_sentence.ts";
+import { offeredValues } from "./state_values.ts";
 
 export const ON_NUMBERS: readonly RuleCondition[] = ["above", "below", "equals"];
 export const ON_TEXTS: readonly RuleCondition[] = ["equals", "not_equals"];
@@ -32,11 +30,6 @@ const hasLines = (text = "") => /[\r\n]/.test(text);
 
 export function draftOf(condition: RuleCondition, limit: string, lasting = ""): RuleDraft {
   return { condition, limit, for: lasting, hasLines: hasLines(limit) };
-}
-
-/** Returns the conditions of a rule. Only `above` and `below` can stand together. */
-export function conditionsOf(rule: RuleKeys): RuleCondition[] {
-  return (Object.keys(CONDITIONS) as RuleCondition[]).filter((key) => rule[key] !== undefined);
 }
 
 export const KEEP_FIRING = "Keep firing for this long after all is well; empty to end at once";
@@ -60,6 +53,8 @@ export function columnFor(
   const isSingle = single && (column === single.number || column === single.text);
   if (!isSingle || condition === "silent_for") return column;
   if (!ON_TEXTS.includes(condition)) return single.number;
+  // Only the column of texts keeps a NUL.
+  if (limit.includes("\0")) return single.text;
   // The column of numbers would miss a word such as "offline".
   if (condition === "not_equals") return isNumeric(limit) ? column : single.text;
   return isNumeric(limit) || /^(true|false)$/i.test(limit) ? column : single.text;
@@ -85,7 +80,7 @@ export function subjectOf({ topic = "", value, silent_for }: RuleKeys, table?: T
   return table && singleOf(table) ? lastLevels(topic) || "a value" : value;
 }
 
-/** Draws a button for each value that the rule's devices have sent. */
+/** Draws a button for each value that the rule's devices have sent, and for its opposite. */
 function seenValues(draft: RuleDraft, values: readonly string[]): Content {
   const button = (limit: string) => {
     const onclick = () => {
@@ -98,8 +93,8 @@ function seenValues(draft: RuleDraft, values: readonly string[]): Content {
   return ON_TEXTS.includes(draft.condition) && values.length > 0 && h(
     "div.field",
     { key: "seen" },
-    h("span", null, "Values that were seen"),
-    h("div.ranges.fields", { id: "seen-values" }, values.map(button)),
+    h("span", null, "Or choose one"),
+    h("div.ranges.fields", { id: "seen-values" }, offeredValues(values).map(button)),
   );
 }
 
@@ -155,6 +150,8 @@ export function conditionFields(
         ? "This long"
         : draft.condition === "not_equals"
         ? "This healthy value"
+        : draft.condition === "equals"
+        ? "This bad value"
         : "This value",
       draft.limit,
       (text) => draft.limit = text,
@@ -222,6 +219,8 @@ export function changeRule({ name, rule: was }: SavedRule, table: TableRow | und
           )
         ),
       ],
+      summary: ruleSentence(subject, rule, preview),
+      isIncomplete: missingChoice(rule) !== undefined,
       edit: { change: "replace-rule", name, rule, was },
       done: () => notify(`The alert ${name} is changed.`),
     };

@@ -12,7 +12,7 @@ import { lastMessageRoute } from "../payload.ts";
 import { limitPlot } from "../plot/limits.ts";
 import { type Feed, feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
-import { beyondTable, warningsOnMessages, warningsOnRows } from "./rule_warnings.ts";
+import { beyondTable, mistyped, warningsOnMessages, warningsOnRows } from "./rule_warnings.ts";
 
 const LONGEST_PAYLOAD = 400;
 
@@ -22,7 +22,7 @@ export interface PreviewFeed extends Feed<RulePreview> {
 }
 
 /** A limit that is still being typed is left out, so that the devices stay in view. */
-export function previewRoute(rule: RuleKeys): string {
+export function previewRoute(rule: RuleKeys, options = {}): string {
   const { table, topic, by, value } = rule;
   const [above, below] = [rule.above, rule.below].map((text = "") =>
     /\d/.test(text) ? text : undefined
@@ -30,11 +30,11 @@ export function previewRoute(rule: RuleKeys): string {
   const [equals, not_equals] = [rule.equals, rule.not_equals].map((text) => text || undefined);
   const silent_for = /\D/.test(rule.silent_for ?? "") ? rule.silent_for : undefined;
   const keys = { topic, by, value, above, below, equals, not_equals, silent_for };
-  return withQuery(`${routeOf(table!)}/alert-preview`, keys);
+  return withQuery(`${routeOf(table!)}/alert-preview`, { ...keys, ...options });
 }
 
 export function previewFeed(rule: RuleKeys): PreviewFeed {
-  const route = previewRoute(rule);
+  const route = previewRoute(rule, { last_messages: "true" });
   const answer = feed<RulePreview>("rule preview", route, { everyMs: 5_000 });
   return { ...answer, isOutdated: answer.answered !== route };
 }
@@ -67,10 +67,14 @@ export function fieldsFor(
 
 function beforeRows(rule: RuleKeys, table: TableRow | undefined, preview: PreviewFeed): Content {
   const topic = awaitedTopic(rule, preview);
+  const { devices } = preview.body!;
   const message = topic &&
     feed<{ message: Payload | null }>("rule message", lastMessageRoute(topic)).body?.message;
   return [
     firstRowNote(rule),
+    devices.length > 0 &&
+    h("ul", { key: "devices" }, devices.map((device) => deviceLine(rule, device))),
+    devices.length > 0 && mistyped(rule, preview.body!),
     message &&
     h(
       "p",
@@ -90,7 +94,7 @@ export function firstRowNote({ topic }: RuleKeys): Content {
     "p",
     { key: "first-row" },
     `The table has no row ${topic ? "of this topic " : ""}yet, `,
-    "so the rule begins with the next message. It does not judge a value that came before.",
+    "so the rule begins with the next message. A value that came before raises no alert.",
   );
 }
 
@@ -160,7 +164,7 @@ export function previewSection(
       ? h("p.warn", null, "No preview: ", errorText(error))
       : !body
       ? h("p.quiet", null, "Reading…")
-      : body.has_rows || !body.complete
+      : body.has_rows || !body.complete && body.total === 0
       ? deviceList(rule, body)
       : beforeRows(rule, table, preview),
     body && !isOutdated && beyondTable(rule, table),

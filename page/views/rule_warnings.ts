@@ -6,6 +6,7 @@ import {
   hasNewUuids,
   neverRepeats,
 } from "../../src/operations/topics/device_fields.ts";
+import { beforeNul } from "../../src/operations/topics/values.ts";
 import { covers } from "../../src/topics/filter.ts";
 import { code } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
@@ -71,13 +72,13 @@ function sharedAlert({ fields }: RulePreview, own: FieldFacts | undefined): Cont
   );
 }
 
-/** A text that differs only in case or spaces from one that was seen is probably mistyped. */
-function mistyped(
+/** A text that differs only in case, spaces or a NUL from one that was seen is probably mistyped. */
+export function mistyped(
   { equals, not_equals: typed = equals }: RuleKeys,
   { values }: RulePreview,
 ): Content {
   if (!typed || values.includes(typed)) return undefined;
-  const plain = (text: string) => text.trim().toLowerCase();
+  const plain = (text: string) => beforeNul(text).trim().toLowerCase();
   const meant = values.find((value) => plain(value) === plain(typed));
   return meant === undefined
     ? h("p.about", null, "No recent reading is ", code(typed), ". The spelling must be exact.")

@@ -21,8 +21,9 @@ import { askInTime, computed, feed, state, withQuery } from "../state.ts";
 import { ago, badge, section, waiting } from "../table.ts";
 import { alertReceivers, alertsStatusFeed } from "./alert_receivers.ts";
 import { missingFile } from "./missing_file.ts";
-import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
+import { alertTopic, changeRule, subjectOf } from "./rule_form.ts";
 import { previewRoute } from "./rule_preview.ts";
+import { CONDITIONS, conditionsOf } from "./rule_sentence.ts";
 
 /** Many sensors report only once a day. */
 const STALE_MS = 25 * 3_600_000;

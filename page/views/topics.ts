@@ -1,4 +1,5 @@
 import { isLabel, measuredFirst } from "../../src/operations/topics/measurements.ts";
+import { beforeNul } from "../../src/operations/topics/values.ts";
 import { closedNote, closedView, MESSAGES, PAYLOADS } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { count, inHeadline, type Payload, payloadText, rate, some } from "../figures.ts";
@@ -122,7 +123,7 @@ function rowsBelow(topic: string, depth: number): Content {
 function gistOf(row: TopicRow): string {
   const numbers: [name: string, value: number][] = [];
   try {
-    JSON.parse(payloadText(row), (name, value) => {
+    JSON.parse(beforeNul(payloadText(row)), (name, value) => {
       if (typeof value === "number" && /^\D/.test(name) && !isLabel(name)) {
         numbers.push([name, value]);
       }

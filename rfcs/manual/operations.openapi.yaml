@@ -1330,7 +1330,9 @@ paths:
     get:
       tags: [monitoring]
       summary: Show the devices that an alert rule would watch, and which of them meet its condition.
-      description: The parameters are the keys of the rule, such as topic, by, value and above. The condition may be left out.
+      description: >-
+        The parameters are the keys of the rule, such as topic, by, value and above. The condition may be left out.
+        With last_messages=true, a rule on a value whose topics have no row yet is applied to their last messages, if the caller may see those.
       parameters: [{$ref: "#/components/parameters/path_table"}]
       responses:
         "200":

@@ -20,7 +20,7 @@ import { IngestedCopies, type TableRoute } from "./copies.ts";
 import type { WillNotes } from "./facts/wills.ts";
 import { unlessFull } from "./maintenance/expired_imports.ts";
 import { oldestImported } from "./maintenance/imported.ts";
-import { Decoders } from "./payloads/decoders.ts";
+import { Decoders, type PayloadDecoder } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries/queries.ts";
 import { UndatedRows } from "./queries/undated_rows.ts";
 import { RefusedReadings } from "./refused_readings.ts";
@@ -158,6 +158,11 @@ export class Ingest implements Copying {
       });
     }
     return tree;
+  }
+
+  /** Returns a route's decoder for messages that are only looked at, and not stored. */
+  trialDecoder(route: IngestRoute, table: number): Promise<PayloadDecoder | undefined> {
+    return this.#decoders.of(route, table, this.tables[table].routes, true);
   }
 
   async #willNoters(

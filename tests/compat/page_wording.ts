@@ -1,5 +1,5 @@
 /** The changes to released tests of the page's words and buttons, which are no interface. */
-import type { Exception } from "./exception.ts";
+import type { Exception, Replacement } from "./exception.ts";
 
 export const PAGE_BUTTONS: Exception = {
   file: "interop/page_test.ts",
@@ -61,3 +61,35 @@ export const FOLDED_YAML_OF_SENSORS: Exception = {
     `  await browser.click("#offer-details summary");`,
   ]],
 };
+
+const NO_PRESET_STATE = {
+  reason: "a corrected wrong result",
+  detail: "The alert form took the present state for the bad one, and now waits for a click on it.",
+} as const;
+
+function pickBefore(step: string, value: string): Replacement {
+  return [step, `await browser.click("#seen-values :has-text('${value}')");\n${step}`];
+}
+
+export const PICKED_STATES: readonly Exception[] = [
+  {
+    ...NO_PRESET_STATE,
+    file: "interop/page_saving_test.ts",
+    replace: [
+      pickBefore(`await browser.fill("dialog [name=name]", "mode");`, "broker: "),
+      pickBefore(
+        `await browser.until("dialog", "begins with the next message[^]*value: contact`,
+        "true",
+      ),
+    ],
+  },
+  {
+    ...NO_PRESET_STATE,
+    file: "interop/page_single_values_test.ts",
+    replace: [[
+      `await browser.until("dialog", pattern);`,
+      `if (pattern.endsWith("equals: Home")) await browser.click("#seen-values :text-is('Home')");
+      await browser.until("dialog", pattern);`,
+    ]],
+  },
+];

@@ -8,7 +8,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS } from "./page_wording.ts";
+import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, PICKED_STATES } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_1C7A1F63: Release = {
@@ -33,6 +33,7 @@ export const RELEASE_1C7A1F63: Release = {
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
+    ...PICKED_STATES,
     withVersion("0.6.0"),
     KILLED_CONVERSION,
     STARTED_FROM_SOURCE,

@@ -9,7 +9,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { PRESELECTED_TOPIC } from "./page_wording.ts";
+import { PICKED_STATES, PRESELECTED_TOPIC } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 /** The release's tests have these changes already. */
@@ -32,6 +32,7 @@ export const RELEASE_B0ECD1D1: Release = {
   exceptions: [
     ...LATER_EXCEPTIONS.filter((exception) => !INCLUDED.includes(exception)),
     KILLED_CONVERSION_WITHOUT_LINE,
+    ...PICKED_STATES,
     withVersion("0.7.0"),
     STARTED_FROM_SOURCE,
     withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),

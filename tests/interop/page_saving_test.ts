@@ -104,6 +104,7 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
       await send(MODE, { value: TEXT });
       await browser.until("#plot:has(#add-alert)", "broker: ");
       await browser.click("#add-alert");
+      await browser.click("#seen-values :has-text('broker: ')");
       await browser.fill("dialog [name=name]", "mode");
       assert.deepEqual(await browser.texts("dialog :is(option, footer button, pre)"), [
         "equals",
@@ -270,6 +271,7 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await keepHistory();
     await browser.until("#plot:has([data-kind=state])", "true[^]*It stores the next message");
     await browser.click("#add-alert");
+    await browser.click("#seen-values :text-is('true')");
     await browser.until("dialog", "begins with the next message[^]*value: contact, equals: true");
     await browser.press("Escape");
     await browser.click("#plot button:text-is('battery')");

@@ -38,7 +38,7 @@ Deno.test("the page shows each topic by its own values", async (t) => {
     await expectRule("value: number, above: 51.2346,");
     await go("topics?topic=wrapped/place");
     await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
-    await expectRule("value: text, equals: Home");
+    await expectRule('Home[^]*value: text, equals: ""');
     await publish("meter", '{"power": 19.0028624843485}');
     await go("overview");
     await browser.until("main", "power 19.0029");

@@ -52,13 +52,15 @@ export class Decoders {
   /**
    * Returns undefined if the route stores each JSON payload unchanged.
    * @param ofTable all routes that write to the same table
+   * @param isTrial true for a decoder that remembers nothing of what it reads
    */
   async of(
     route: IngestRoute,
     table: number,
     ofTable: readonly IngestRoute[],
+    isTrial = false,
   ): Promise<PayloadDecoder | undefined> {
-    const decoder = await this.#ofRows(route, table, ofTable);
+    const decoder = await this.#ofRows(route, table, ofTable, isTrial);
     if (route.validIf === undefined) return decoder;
     const { ValidityTest } = await import("./valid_if.ts");
     const test = new ValidityTest(route, this.provider.ingest().tables[table]);
@@ -70,10 +72,11 @@ export class Decoders {
     { payload, each }: IngestRoute,
     table: number,
     ofTable: readonly IngestRoute[],
+    isTrial: boolean,
   ): Promise<PayloadDecoder | undefined> {
     if (payload === undefined && each === undefined) return undefined;
     const keys = uniqueKeysOf(this.provider.ingest().tables[table]);
-    const decoder = await this.#ofFormat(payload, table, ofTable);
+    const decoder = await this.#ofFormat(payload, table, ofTable, isTrial);
     const whole = keys.length === 0 ? decoder.decode : withoutRepeats(decoder.decode);
     if (each === undefined) return { ...decoder, decode: whole };
     const { splitEach } = await import("./each.ts");
@@ -87,6 +90,7 @@ export class Decoders {
     format: IngestRoute["payload"],
     table: number,
     ofTable: readonly IngestRoute[],
+    isTrial: boolean,
   ): Promise<PayloadDecoder> {
     switch (format) {
       case undefined: {
@@ -115,10 +119,18 @@ export class Decoders {
         const { decodeSparkplug } = await import("./sparkplug.ts");
         const { Births } = await import("./sparkplug_births.ts");
         const births = this.births ??= await Births.open(this.provider, this.log);
+        const onlyCommands = ofTable.every(({ filter }) => /\/[ND]CMD\//.test(filter));
+        if (isTrial) {
+          const known = { of: (sender: string) => births.of(sender), remember: () => {} };
+          return {
+            decode: bounded((payload, topic) =>
+              decodeSparkplug(payload, topic, known, onlyCommands)
+            ),
+          };
+        }
         const { recallBirths } = await import("./sparkplug_recall.ts");
         await recallBirths(births, this.provider, table, this.log);
         if (ofTable.some(({ waitMs }) => waitMs !== undefined)) await births.waits.allow();
-        const onlyCommands = ofTable.every(({ filter }) => /\/[ND]CMD\//.test(filter));
         const decode = bounded(
           namingFormat(
             "Sparkplug B",

@@ -24,7 +24,7 @@ export interface RulePreview {
   readonly devices: readonly PreviewDevice[];
   readonly total: number;
   readonly meeting: number;
-  /** True if the table has rows of the rule's topics. */
+  /** True if the table has rows of the rule's topics. Otherwise last messages may stand for them. */
   readonly has_rows: boolean;
   /** False if the saved rule would read more rows, and may find further devices. */
   readonly complete: boolean;

@@ -1,6 +1,6 @@
 /** The route `ingest/<table>/alert-preview`, whose parameters are the keys of a rule. */
 import type { Alerts } from "../../alerts/alerts.ts";
-import { judgeDraft } from "../../alerts/preview/judge.ts";
+import { judgeDraft, type PreviewSources } from "../../alerts/preview/judge.ts";
 import { deviceKey } from "../../alerts/readings.ts";
 import { RunningTime } from "../../alerts/running_time.ts";
 import { CONDITION_KEYS } from "../../config/checks/alerts.ts";
@@ -13,6 +13,7 @@ import { reserveForAnswer } from "../answer_memory.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { BadParameter } from "../tables/parameters.ts";
 import type { RulePreview } from "./answers.ts";
+import { lastMessagesAsRows, type VisitLastMessages } from "./last_messages.ts";
 import { sampleOf } from "./sample.ts";
 
 const MOST_LISTED = 100;
@@ -30,9 +31,11 @@ export async function previewRule(
   table: IngestTable,
   query: URLSearchParams,
   { ingest, settings, alerts, clock }: PreviewDependencies,
+  lastMessages: VisitLastMessages,
 ): Promise<RulePreview> {
   const began = clock.monotonic();
   const keys = new Map(query).set("table", table.name);
+  const wantsLast = keys.get("last_messages") === "true" && keys.delete("last_messages");
   const isJudged = CONDITION_KEYS.some((key) => keys.has(key));
   // Until the form has a condition, one that passes over no reading finds the devices.
   if (!isJudged && keys.has("value")) keys.set("not_equals", "0");
@@ -41,13 +44,22 @@ export async function previewRule(
   if ("fault" in rule) throw new BadParameter(rule.fault);
   const reservation = reserveForAnswer(WORK_BYTES);
   try {
-    const { store } = ingest;
-    const { devices, topics, isComplete } = await judgeDraft(rule, {
-      store,
+    const pace = new Pace(clock);
+    const sources: PreviewSources = {
+      store: ingest.store,
       wills: await ingest.wills?.located(table),
       time: alerts?.time ?? new RunningTime(clock),
       isDismissed: (device) => alerts?.tables.isDismissed(table.name, device) ?? false,
-    });
+    };
+    const stored = await judgeDraft(rule, sources);
+    const hasRows = stored.topics.length > 0;
+    const last = wantsLast && !hasRows && stored.isComplete && rule.condition.kind !== "silence"
+      ? await lastMessagesAsRows(rule, ingest, lastMessages, pace)
+      : undefined;
+    const { store } = last ?? sources;
+    const { devices, topics, isComplete } = last
+      ? await judgeDraft(rule, { ...sources, store, wills: undefined })
+      : stored;
     const listed = devices.map(({ topic, by, value, receivedAt, holds, dismissed }) => ({
       topic,
       by,
@@ -60,9 +72,9 @@ export async function previewRule(
       devices: listed.slice(0, MOST_LISTED),
       total: listed.length,
       meeting: listed.filter(({ meets }) => meets).length,
-      has_rows: topics.length > 0,
-      complete: isComplete,
-      ...await sampleOf(store, rule, topics, new Pace(clock)),
+      has_rows: hasRows,
+      complete: isComplete && !last?.isCut,
+      ...await sampleOf(store, rule, topics, pace),
       took_ms: Math.round(clock.monotonic() - began),
     };
   } finally {

@@ -25,6 +25,8 @@ import {
   textResponse,
 } from "../../listeners/http/message.ts";
 import { Spool } from "../../listeners/http/spool.ts";
+import { MESSAGES } from "../../auth/scopes.ts";
+import type { VisitLastMessages } from "../alerts/last_messages.ts";
 import type { OperationsCall } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { DeviceList, parametersOfLast } from "./devices.ts";
@@ -87,7 +89,18 @@ export class TableRoutes {
     return this.actions.run(request, operator, erase);
   }
 
-  async #table({ request, names, operator }: OperationsCall): Promise<HttpResponse> {
+  /** The right to read a table does not cover messages that the table has not stored. */
+  #lastMessages({ request, caller }: OperationsCall): VisitLastMessages {
+    return async (each) => {
+      if (!this.actions.lookAtTopics(request, caller, MESSAGES)) return;
+      await this.topics?.visitLast((seen, atMs) => {
+        if (caller?.reads?.(seen.topic) ?? true) each(seen, atMs);
+      });
+    };
+  }
+
+  async #table(call: OperationsCall): Promise<HttpResponse> {
+    const { request, names, operator } = call;
     const ingest = this.tablesNow();
     const { method } = request;
     const name = unescape(names.name);
@@ -122,7 +135,10 @@ export class TableRoutes {
       const { previewRule } = await import("../alerts/preview.ts");
       const { clock } = this.broker.context;
       const deps = { ingest, settings: this.settings(), alerts: this.alerts?.(), clock };
-      return jsonResponse(200, await previewRule(table, request.query, deps));
+      return jsonResponse(
+        200,
+        await previewRule(table, request.query, deps, this.#lastMessages(call)),
+      );
     }
     if (kind === "misfits") {
       const counts = ingest.tables[place];

@@ -1,5 +1,5 @@
 /** Guesses whether a topic of single values has numbers or texts. The page uses this file too. */
-import { isStateValue } from "../topics/values.ts";
+import { beforeNul, isStateValue } from "../topics/values.ts";
 
 export type SingleKind = "number" | "text";
 
@@ -19,7 +19,7 @@ const LONGEST = 64;
  * @returns undefined if none of them is a value
  */
 export function kindOfValues(cells: readonly (string | number | null)[]): SingleKind | undefined {
-  const values = cells.map((cell) => String(cell ?? "").slice(0, LONGEST))
+  const values = cells.map((cell) => beforeNul(String(cell ?? "").slice(0, LONGEST)))
     .filter((value) => !NO_VALUE.test(value));
   if (values.length === 0) return undefined;
   const { number = [], text = [] } = Object.groupBy(

@@ -73,6 +73,11 @@ export function soundsLikeState(name: string): boolean {
   return /state|status|mode$|action|contact|door|alarm|power\d*$|^(payload|value|v)$/i.test(name);
 }
 
+/** Returns true for the name of a whole number that stands for a state, and measures nothing. */
+export function soundsLikeCode(name: string): boolean {
+  return /(state|status|mode|alarm|error|fault|code)$/i.test(name);
+}
+
 /** Returns true for the last level of a topic on which a device says whether it is there. */
 export function soundsLikePresence(level: string): boolean {
   return /^(status|lwt|availability|online|\$state)$/i.test(level);

@@ -140,6 +140,15 @@ export class TopicsRoute {
     }));
   }
 
+  /** Visits each topic, with the Unix time of its last message in milliseconds. */
+  async visitLast(each: (seen: SeenTopic, atMs: number) => void): Promise<void> {
+    const { clock } = this.broker.context;
+    await this.#beginReading();
+    const { topics, now } = this.#seen;
+    const wallMs = toMilliseconds(clock.wall());
+    await visitAll(topics.values(), clock, (seen) => each(seen, wallMs - 1_000 * (now - seen.at)));
+  }
+
   /** Called after an operator has deleted the stored data of these topics. */
   forget(filter: string): Promise<void> {
     return this.#seen.drop(({ topic }) => matches(filter, topic));

@@ -45,7 +45,7 @@ const ITEM_NAME = /^(id|n|name|measurement|tags\.\w+)$/;
 const FRACTION = /\.\d/;
 
 /** Matches a word that firmware prints in place of a number when a reading has failed. */
-const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)$/i;
+const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)(\0|$)/i;
 
 /** Formats a path, such as `a.b[0]`, in the syntax of a column's `from` setting. */
 export function pathText(path: DocumentPath): string {

@@ -38,12 +38,19 @@ export function visitValues(
   }
 }
 
+/** Firmware in C may send the NUL that ends a string. A table reads a number only up to there. */
+export function beforeNul(text: string): string {
+  const end = text.indexOf("\0");
+  return end < 0 ? text : text.slice(0, end);
+}
+
 export function isStateValue(value: PayloadValue): boolean {
-  return typeof value === "boolean" || typeof value === "string" && !DECIMAL.test(value);
+  return typeof value === "boolean" || typeof value === "string" && !DECIMAL.test(beforeNul(value));
 }
 
 /** Returns the number to plot, if any. `true` and `ON` count as 1, and `false` and `OFF` as 0. */
-export function numberOf(value: PayloadValue): number | undefined {
+export function numberOf(sent: PayloadValue): number | undefined {
+  const value = typeof sent === "string" ? beforeNul(sent) : sent;
   if (typeof value === "string" && !DECIMAL.test(value)) {
     const position = SWITCH.exec(value);
     return position ? Number(position[1] !== undefined) : undefined;

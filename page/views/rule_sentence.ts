@@ -1,0 +1,72 @@
+// The sentence beside Save, which says when an alert fires and whether it would now.
+import { type Content, h } from "../dom.ts";
+import type { RuleKeys } from "../edits.ts";
+import { exact, some } from "../figures.ts";
+import type { PreviewFeed } from "./rule_preview.ts";
+
+export const CONDITIONS = {
+  above: "is above",
+  below: "is below",
+  equals: "equals",
+  not_equals: "is not",
+  silent_for: "has been silent for",
+};
+
+export type RuleCondition = keyof typeof CONDITIONS;
+
+const REQUESTS: Record<RuleCondition, string> = {
+  above: "Enter the limit above which the alert fires.",
+  below: "Enter the limit below which the alert fires.",
+  equals: "Choose or enter the bad value, at which the alert fires.",
+  not_equals: "Choose or enter the healthy value, so that any other fires the alert.",
+  silent_for: "Enter the length of the silence after which the alert fires.",
+};
+
+/** A longer text would let the sentence cover the form on a phone. */
+const LONGEST_TEXT = 60;
+
+const shortened = (text: string) =>
+  text.length > LONGEST_TEXT ? `${text.slice(0, LONGEST_TEXT)}…` : text;
+
+/** Returns the conditions of a rule. Only `above` and `below` can stand together. */
+export function conditionsOf(rule: RuleKeys): RuleCondition[] {
+  return (Object.keys(CONDITIONS) as RuleCondition[]).filter((key) => rule[key] !== undefined);
+}
+
+/** Asks for the choice that Save waits for, if there is one. */
+export function missingChoice(rule: RuleKeys): string | undefined {
+  const empty = conditionsOf(rule).find((key) => rule[key] === "");
+  return empty && REQUESTS[empty];
+}
+
+/** Says nothing while the answer is that of an earlier rule. */
+function verdict(rule: RuleKeys, { body, error, isOutdated }: PreviewFeed): Content {
+  if (error) return ", but the preview cannot tell whether it would now";
+  if (!body || isOutdated || body.devices.some(({ meets }) => meets === null)) return undefined;
+  const { total, meeting, has_rows: hasRows, complete } = body;
+  if (total === 0) return ", but there is no reading to judge yet";
+  const now = hasRows ? "now" : "on the last message";
+  const all = `${complete ? "" : "the first "}${some(total, "device")}`;
+  if (meeting === 0) {
+    return [", and ", h("strong", null, `would not fire ${now}`), !complete && ` for ${all}`];
+  }
+  const when = hasRows && rule.for ? "if nothing changes" : now;
+  return [
+    [", and ", h("strong.bad", null, `would fire ${when}`)],
+    total > 1 && ` for ${exact(meeting)} of ${all}`,
+  ];
+}
+
+export function ruleSentence(subject: string, rule: RuleKeys, preview: PreviewFeed): Content {
+  const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${shortened(rule[key]!)}`);
+  return h(
+    "p",
+    { key: "sentence", id: "rule-sentence", role: "status" },
+    missingChoice(rule) ?? [
+      `The alert fires when ${shortened(subject)} ${conditions.join(" or ")}`,
+      rule.for && ` for ${rule.for}`,
+      verdict(rule, preview),
+      ".",
+    ],
+  );
+}
