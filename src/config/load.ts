@@ -13,7 +13,6 @@ import { checkStorage } from "./checks/storage.ts";
 import type { Configuration } from "./configuration.ts";
 import { NEEDS_LOGIN } from "./defaults/listeners.ts";
 import { joinEdits } from "./edits/join.ts";
-import { editsFileOf } from "./edits/saved.ts";
 import { readingDocument } from "./yaml/document.ts";
 import { type ConfigurationFault, Findings } from "./yaml/finding.ts";
 import { NamedFiles } from "./named_files.ts";
@@ -100,7 +99,7 @@ export function* loadingConfiguration(
   if (!(yield* joinEdits(prepared.root, readFile, findings))) return errors();
   yield;
   const settings = walk(prepared.root, findings, { ...options, readFile });
-  if (editsFileOf(settings) !== undefined) settings.sources = sources;
+  settings.sources = sources;
   settings.overrides = overrides;
   settings.complete = prepared.complete;
   settings.shortBlocks = prepared.shortBlocks;

@@ -28,6 +28,11 @@ export class NamedFiles {
     return [...this.#mentions.keys()].filter((file) => file !== ENVIRONMENT_LOGIN);
   }
 
+  /** Returns the path of the first key that names the file. */
+  keyOf(file: string): string | undefined {
+    return this.#mentions.get(file)?.[0].path;
+  }
+
   /** Adds one error for each key that refers to the file. */
   refuse(file: string, says: string, findings: Findings): void {
     for (const { place, path } of this.#mentions.get(file)!) {

@@ -122,8 +122,10 @@ export class Settings extends Block {
   formerPlaces: FormerPlaces = { folders: [], written: [] };
   /** True if the file has no key at all, which may be the result of a failed copy. */
   emptyFile = false;
-  /** With an edits file, the bytes of each file that was read, so that a save can load them again. */
+  /** The bytes of each file of the configuration, for saves and backups. */
   sources: ReadonlyMap<string, Uint8Array> = new Map();
+  /** With `backup_files`, the bytes of the files that the keys name, once they have been checked. */
+  referenced: ReadonlyMap<string, Uint8Array> = new Map();
 
   /** Takes a full path without `*`, such as `broker.storage.default`. */
   at(path: string): Setting | undefined {

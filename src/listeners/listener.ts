@@ -310,6 +310,11 @@ export class Listener {
     return isDeepStrictEqual(pair, this.#material?.pair);
   }
 
+  /** The pair in use, if it can change without a reload. */
+  get watchedPair(): PairTexts | undefined {
+    return this.tls?.watch ? this.#material?.pair : undefined;
+  }
+
   /**
    * Serves another certificate and key to future connections. The listener must have TLS.
    * @throws Error if the pair cannot be used, and changes nothing then

@@ -6,6 +6,7 @@ import type { FailedChecksums, Provider } from "../storage/contract.ts";
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/errors/damage.ts";
+import { lowDiskBytes } from "../storage/sqlite/file/free_space.ts";
 
 /** A failed checksum, garbled state or a pulled-back position is a problem for so long. */
 const SHOWN_MS = 86_400_000;
@@ -15,9 +16,6 @@ const NEARLY_FULL = 0.85;
 
 /** Of the room for publishes. A small provider never gets to `NEARLY_FULL`, because of its reserve. */
 const NEARLY_REFUSING = 0.95;
-
-/** A disk counts as low on space when its free space is below both of these limits. */
-const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
 
 /** For this long after a start, what fails only when it is used is not known to be well. */
 const UNTRIED_MS = 60_000;
@@ -155,7 +153,7 @@ export class ProblemList {
     if (this.disks.folderOf(name) === undefined) return;
     const disk = this.disks.of(name);
     if (disk === undefined) yield doubt("disk", name);
-    else if (disk.free < Math.min(LOW_DISK.bytes, LOW_DISK.share * disk.size)) {
+    else if (disk.free < lowDiskBytes(disk.size)) {
       const left = Math.floor(100 * disk.free / disk.size);
       yield critical("disk", name, `The disk of storage ${name} has ${left}% left`);
     }

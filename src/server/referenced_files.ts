@@ -1,10 +1,12 @@
-import { type Credentials, loadCredentials } from "../auth/credentials.ts";
+import { type Credentials, loadingCredentials } from "../auth/credentials.ts";
 import { readSecrets } from "../bridge/client/secrets.ts";
+import type { Configuration } from "../config/configuration.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import type { ReadFile } from "../config/named_files.ts";
 import { readClientTls } from "../config/resolve/client_tls.ts";
 import { Findings } from "../config/yaml/finding.ts";
 import { checkTlsFiles } from "../listeners/tls/files.ts";
+import { atOnce, type Steps } from "../platform/async/steps.ts";
 
 export interface ReferencedFiles {
   readonly credentials: Credentials;
@@ -14,13 +16,30 @@ export interface ReferencedFiles {
   readonly findings: string;
 }
 
+export function backsUpFiles({ storage }: Configuration): boolean {
+  return storage.providers.values().some((each) => each.type === "sqlite" && each.backupFiles);
+}
+
+interface ReferencedReading {
+  /** True to keep what was read in `settings.referenced`. */
+  readonly keepsBytes: boolean;
+  readonly run: (steps: Steps<Credentials>) => Credentials | Promise<Credentials>;
+}
+
 /** Reads and checks the files that a configuration refers to, as a start needs them. */
 export async function readReferencedFiles(
   { configuration, settings }: ConfigurationPair,
-  readFile: ReadFile,
+  read: ReadFile,
+  { keepsBytes, run }: ReferencedReading = { keepsBytes: backsUpFiles(configuration), run: atOnce },
 ): Promise<ReferencedFiles> {
+  const kept = settings.referenced = new Map<string, Uint8Array>();
+  const readFile = (file: string) => {
+    const bytes = read(file);
+    if (keepsBytes) kept.set(file, bytes);
+    return bytes;
+  };
   const findings = new Findings();
-  const credentials = loadCredentials(configuration, readFile, findings);
+  const credentials = await run(loadingCredentials(configuration, readFile, findings));
   const { bridges, files } = configuration;
   const backEnd = configuration.auth?.http;
   if (backEnd) readClientTls(backEnd, readFile, (file, says) => files.refuse(file, says, findings));

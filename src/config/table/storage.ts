@@ -251,15 +251,16 @@ export const STORAGE_KEYS = [
     default: OFF_BY_DEFAULT,
     only: SQLITE,
     doc: "Whether each scheduled backup also holds [the files that the broker " +
-      "loaded](reference/backups.md), such as the configuration, passwords and private keys.",
+      "loaded](reference/backups.md#the-files-of-a-backup), such as the configuration, passwords and private keys.",
   },
   {
     path: "broker.storage.providers.*.backup_may_fail",
     kind: flag,
     default: OFF_BY_DEFAULT,
     only: SQLITE,
-    doc: "Whether [a missing disk or too little room](reference/backups.md) fails only the " +
-      "backup. The broker then starts without `backup_dir`, and never creates it.",
+    doc:
+      "Whether [a missing disk or too little room](reference/backups.md#a-missing-or-full-disk) " +
+      "fails only the backup. The broker then starts without `backup_dir`, and never creates it.",
   },
   {
     path: "broker.storage.providers.*.url",

@@ -16,6 +16,7 @@ import { type Doubt, doubt, type Problem } from "../../platform/problem.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
+import type { LoadedFiles } from "../loaded_files.ts";
 import type { EditsCopy } from "./edits_copy.ts";
 import { type Prepare, reload, type RunningSettings } from "./reload.ts";
 import { RestartWait } from "./restart_wait.ts";
@@ -32,6 +33,7 @@ export interface ReloadParts {
   /** The parts for tables and alerts. */
   readonly ofEdits: readonly Prepare[];
   readonly provider: (name: string) => Provider | undefined;
+  readonly files?: () => LoadedFiles | undefined;
   readonly timers: Timers;
   readonly clock: Clock;
 }
@@ -68,8 +70,9 @@ export class Reloads implements RunningSettings, EditsStore {
   reload(...first: readonly Prepare[]): Promise<boolean> {
     return this.#turn.run(async () => {
       const isReloaded = await reload(this, this.room, [...first, ...this.parts.all], this.log);
-      if (isReloaded) await this.#changed();
-      return isReloaded;
+      if (!isReloaded) return false;
+      await Promise.all([this.#changed(), this.parts.files?.()?.reloaded(this.written)]);
+      return true;
     });
   }
 
@@ -144,6 +147,7 @@ export class Reloads implements RunningSettings, EditsStore {
       try {
         await save(change, mayDeleteRows, this, { room, parts, log, copy: this.#copy });
       } finally {
+        this.parts.files?.()?.saved(this.written);
         if (this.written !== written) await this.#changed();
       }
     });

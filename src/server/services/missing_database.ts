@@ -100,8 +100,11 @@ export class MissingDatabaseWatch {
   }
 
   async #look(): Promise<void> {
-    const { name, filePath: database, backupDir } = this.provider;
-    const backups = backupsAmong(await namesIn(backupDir!), name);
+    const { name, filePath: database, backupDir, backupMayFail } = this.provider;
+    const names = await namesIn(backupDir!);
+    // Its disk may yet be mounted. On other sites, the backups were moved away with their folder.
+    if (names === undefined && backupMayFail) return;
+    const backups = backupsAmong(names ?? [], name);
     const listing = backups.map(({ name }) => name).join("/");
     if (this.#isStopped || listing === this.#listing && this.#failure === undefined) return;
     const { own, examined } = backups.length === 0
@@ -161,9 +164,11 @@ export class MissingDatabaseWatch {
   }
 }
 
-/** The backups may have been moved away with their folder. */
-function namesIn(folder: string): Promise<string[]> {
-  return readdir(folder).catch((error) => error.code === "ENOENT" ? [] : Promise.reject(error));
+/** Returns undefined if the folder is missing. */
+function namesIn(folder: string): Promise<string[] | undefined> {
+  return readdir(folder).catch((error) =>
+    error.code === "ENOENT" ? undefined : Promise.reject(error)
+  );
 }
 
 function survey(worker: Worker, request: BackupSurveyRequest): Promise<BackupSurvey> {

@@ -141,6 +141,7 @@ export class Services {
       all,
       ofEdits: [reloadWithLimits(retention, tables), this.#alerts.reload],
       provider: (name) => this.#broker.providers.get(name),
+      files: () => features.backups?.files,
       timers: this.context.timers,
       clock: this.context.clock,
     };
@@ -231,7 +232,7 @@ export class Services {
     http?.serve(this.#broker, admission);
     this.#serveOperators(reloads, startedAt);
     bridges?.start();
-    backups?.start(() => this.#broker.commitWaiting(), this.#broker.providers);
+    backups?.start(this.#broker, reloads.inForce, this.sockets);
     this.#certificates.start();
   }
 

@@ -1,5 +1,4 @@
 /** Makes a consistent and checked copy of a SQLite database, also while a broker writes to it. */
-import { statfsSync } from "node:fs";
 import { dirname } from "node:path/posix";
 import { DatabaseSync } from "node:sqlite";
 import { inheritOwner } from "../../platform/file_owner.ts";
@@ -16,21 +15,16 @@ import {
   refusal,
 } from "../migrate/steps/places.ts";
 import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
-import { freeSpaceOf } from "../sqlite/file/free_space.ts";
 import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema/schema.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
-
-const MIB = 1024 * 1024;
+import { spaceCheck } from "./room.ts";
 
 /** On NFS and SMB, a lock on the copy itself would exclude SQLite's own locks. */
 const LOCK = ".lock";
-
-/** A backup on the database's own disk leaves this much free, so the broker can keep writing. */
-const LEFT_FOR_BROKER_BYTES = 32 * MIB;
 
 /** A callback can throw an error to cancel the backup. */
 export interface CopyProgress {
@@ -38,9 +32,11 @@ export interface CopyProgress {
   /** The source database is already closed when this is called. */
   checking(part: string): void;
   /** Has another thread copy the files, which a process that uses the database itself must do. */
-  copyFiles?(source: string, partial: string, bytes: number): Promise<void>;
+  copyFiles?(source: string, partial: string, bytes: number, keepFree: number): Promise<void>;
   /** The source is then never read through a temporary copy, whose making would drop its locks. */
   readonly inBroker?: boolean;
+  /** The copy fails rather than leave fewer bytes free on its disk. */
+  readonly keepFree?: number;
 }
 
 /**
@@ -148,7 +144,7 @@ function lockPartial(partial: string): Deno.FsFile {
 /** This thread must not touch the target's disk while it has the source open, as that may hang. */
 async function copyPages(source: string, partial: string, progress: CopyProgress): Promise<void> {
   const real = behindLinks(source);
-  const requireSpace = spaceCheck(real, dirname(partial));
+  const requireSpace = spaceCheck(real, dirname(partial), progress.keepFree);
   const { database, total } = await repeatingAfterPause(() =>
     beginReading(progress.inBroker ? openInPlace(real) : openToInspect(source), source)
   );
@@ -164,7 +160,7 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
         partial,
         (bytes) => progress.copied(Math.min(bytes, total), total),
       );
-    } else await progress.copyFiles(real, partial, total);
+    } else await progress.copyFiles(real, partial, total, progress.keepFree ?? 0);
     progress.copied(total, total);
   } finally {
     database.close();
@@ -187,28 +183,6 @@ function beginReading(
     database.close();
     throw error;
   }
-}
-
-/** Judges by the sizes of the files. The log is copied too, and may then enlarge the copy. */
-export function surelyFits(source: string, folder: string): boolean {
-  const real = behindLinks(source);
-  const [bytes, logBytes] = [real, `${real}-wal`].map((path) => lookAt(path)?.size ?? 0);
-  const spare = Math.min(bytes + logBytes, LEFT_FOR_BROKER_BYTES);
-  return freeSpaceOf(statfsSync(folder)).available >= bytes + 2 * logBytes + spare;
-}
-
-/** Measures the disk now. The returned check keeps a backup from filling the broker's disk. */
-function spaceCheck(source: string, folder: string): (bytes: number) => void {
-  const { available } = freeSpaceOf(statfsSync(folder));
-  const shared = Deno.statSync(source).dev === Deno.statSync(folder).dev;
-  const logBytes = lookAt(`${source}-wal`)?.size ?? 0;
-  return (bytes) => {
-    const needed = bytes + (shared ? logBytes + Math.min(bytes, LEFT_FOR_BROKER_BYTES) : 0);
-    if (available >= needed) return;
-    throw refusal(
-      `the disk of ${folder} is too full: the copy needs ${needed} bytes, and ${available} are free`,
-    );
-  };
 }
 
 /**

@@ -5,28 +5,37 @@
  * The transaction keeps checkpoints from writing any page into the database that is not also in the
  * write-ahead log. A copy of the log therefore repairs whatever changes in the database meanwhile.
  */
+import { dirname } from "node:path/posix";
+import { errorText } from "../../platform/log/log.ts";
 import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/files/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
 import { BLOCK_BYTES, readFailure } from "../damage/files/blocks.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
+import { demandRoom, FAT_LIMIT } from "./room.ts";
 
 /**
  * Writes `target` and its `-wal` file, which SQLite applies when it opens `target`.
  * @param read reads `source` without closing a descriptor of it
  * @param copied is called with the bytes of the database so far, and throws to cancel the copy
+ * @param keepFree the copy fails rather than leave fewer bytes free
  */
 export async function copyFiles(
   read: ReadStep,
   source: string,
   target: string,
   copied: (bytes: number) => void,
+  keepFree = 0,
 ): Promise<void> {
-  while (!await copyLog(`${source}-wal`, `${target}-wal`, () => copied(0))) copied(0);
+  const write: typeof append = async (file, bytes) => {
+    await demandRoom(dirname(target), bytes.length, keepFree);
+    await append(file, bytes);
+  };
+  while (!await copyLog(`${source}-wal`, `${target}-wal`, write, () => copied(0))) copied(0);
   using copy = await Deno.open(target, { write: true });
   for (let at = 0;;) {
     const step = await readTwice(source, at, read);
     if (step.length === 0) return;
-    await append(copy, step);
+    await write(copy, step);
     at += step.length;
     copied(at);
   }
@@ -36,7 +45,12 @@ export async function copyFiles(
  * Returns false if SQLite has begun the log again meanwhile. It can do that once, if the whole log was
  * already in the database when the transaction began.
  */
-async function copyLog(source: string, target: string, stepped: () => void): Promise<boolean> {
+async function copyLog(
+  source: string,
+  target: string,
+  write: typeof append,
+  stepped: () => void,
+): Promise<boolean> {
   using log = await Deno.open(source).catch(unlessMissing);
   if (log === undefined) return true;
   await Deno.remove(target).catch(unlessMissing);
@@ -46,14 +60,14 @@ async function copyLog(source: string, target: string, stepped: () => void): Pro
   const header = await readHeader();
   if (header.length < LOG.headerBytes) return true;
   using copy = await Deno.open(target, { createNew: true, write: true, mode: 0o600 });
-  await append(copy, header);
+  await write(copy, header);
   const frameBytes = frameBytesOf(header);
   const buffer = new Uint8Array(STEP_BYTES - STEP_BYTES % frameBytes);
   for (let at = LOG.headerBytes; at < size; at += buffer.length) {
     const step = await readAt(log, source, at, buffer);
     // The rest of the file is left from an earlier round of the log.
     if (step.length < frameBytes || saltsOf(step, FRAME) !== saltsOf(header, LOG)) break;
-    await append(copy, step);
+    await write(copy, step);
     stepped();
   }
   const now = await readHeader();
@@ -103,6 +117,9 @@ async function append(file: Deno.FsFile, bytes: Uint8Array): Promise<void> {
   } catch (cause) {
     // SQLite writes to the copy next, and has these words for the same fault.
     if (Object(cause).code === "ENOSPC") throw new Error("database or disk is full", { cause });
+    if (Object(cause).code === "EFBIG") {
+      throw new Error(`${errorText(cause)}; ${FAT_LIMIT}`, { cause });
+    }
     throw cause;
   }
 }

@@ -3,6 +3,9 @@
 export const BACKUP_WORKER = "saguin-backup";
 export const SALVAGE_WORKER = "saguin-salvage";
 
+/** Takes the place of `.db` in the name of the folder with a backup's files. */
+export const FILES = ".files";
+
 export interface BackupName {
   readonly name: string;
   /** Backups are ordered by this number and not by time, because the clock can be set back. */
@@ -21,12 +24,17 @@ export function backupName(provider: string, sequence: number, ms: number): stri
   return `${encodeURIComponent(provider)}-${String(sequence).padStart(6, "0")}-${fileTime(ms)}.db`;
 }
 
-const NAME = /^(.+)-(\d{6,15})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.db$/;
+const NAME = /^(.+)-(\d{6,15})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/;
 
-/** Returns the provider's backups, oldest first. */
-export function backupsAmong(names: readonly string[], provider: string): BackupName[] {
-  return names.flatMap((name) => {
-    const [, owner, sequence, year, month, day, hour, minute, second] = NAME.exec(name) ?? [];
+/** Returns the provider's backups, or their companions with another `suffix`, oldest first. */
+export function backupsAmong(
+  names: readonly string[],
+  provider: string,
+  suffix = ".db",
+): BackupName[] {
+  return names.filter((name) => name.endsWith(suffix)).flatMap((name) => {
+    const stem = name.slice(0, -suffix.length);
+    const [, owner, sequence, year, month, day, hour, minute, second] = NAME.exec(stem) ?? [];
     const time = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
     if (owner !== encodeURIComponent(provider) || Number.isNaN(time)) return [];
     return [{ name, sequence: Number(sequence), time }];

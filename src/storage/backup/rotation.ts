@@ -10,6 +10,7 @@ export interface ExaminedBackup extends BackupName {
   readonly database?: string;
   /** Why the file cannot be read. */
   readonly error?: string;
+  readonly hasFiles?: boolean;
 }
 
 /** Returns the last backup of each database but `own`. */
@@ -48,15 +49,26 @@ export function rotate(
   const unread = beyond.filter(({ error }) => error !== undefined);
   const doubtful = unread.filter((each, i) => i < MOST_UNREAD - 1 || each === unread.at(-1));
   const spared = [...firstLargestAndLatest(others), ...doubtful];
-  return { spared, removed: beyond.filter((each) => !spared.includes(each)) };
+  const staying = [...spared, ...all.slice(-keep)];
+  staying.push(...lastWithFiles(all, staying));
+  return { spared, removed: beyond.filter((each) => !staying.includes(each)) };
+}
+
+/** Returns the last backup with files for each database that is among `staying`. */
+function lastWithFiles(all: readonly ExaminedBackup[], staying = all): ExaminedBackup[] {
+  return lastOfOthers(all.filter(({ hasFiles }) => hasFiles), undefined)
+    .filter(({ database }) => staying.some((each) => each.database === database));
 }
 
 /**
  * Returns the backups that may go before a new one is made, so that the spared ones need no room of
  * their own. At least `keep` stay, with the last of each database and all that cannot be read.
+ * One that stayed for its files goes last.
  */
 export function expendable(all: readonly ExaminedBackup[], keep: number): ExaminedBackup[] {
   const last = lastOfOthers(all, undefined);
+  const withFiles = lastWithFiles(all);
   return all.filter((each) => each.error === undefined && !last.includes(each))
+    .sort((a, b) => Number(withFiles.includes(a)) - Number(withFiles.includes(b)))
     .slice(0, Math.max(0, all.length - keep));
 }

@@ -5,7 +5,8 @@
 import { threadCollectors } from "../../platform/memory/garbage.ts";
 import type { CopyProgress } from "./copy.ts";
 import { copyFiles } from "./files_copy.ts";
-import type { BackupNews, BackupRequest, MadeBackup } from "./worker.ts";
+import type { BackupNews, BackupRequest } from "./worker.ts";
+import type { MadeBackup } from "./scheduled.ts";
 import { lastingReader } from "./lasting_reader.ts";
 import { BACKUP_WORKER } from "./names.ts";
 import { advisedText } from "../sqlite/errors/damage.ts";
@@ -96,7 +97,7 @@ export class RunningBackup {
     else this.#outcome.resolve(news.made);
   }
 
-  async #copy(source: string, partial: string, total: number): Promise<void> {
+  async #copy(source: string, partial: string, total: number, keepFree: number): Promise<void> {
     this.#bytes = total;
     const copied = (bytes: number) => {
       if (this.#cancelled[0] !== 0) throw new Error("the backup was cancelled");
@@ -104,7 +105,7 @@ export class RunningBackup {
       this.progress?.copied(Math.min(bytes, total), total);
     };
     copied(0);
-    await copyFiles(await lastingReader(source, this.spawn), source, partial, copied);
+    await copyFiles(await lastingReader(source, this.spawn), source, partial, copied, keepFree);
   }
 
   readonly #collector = () => {

@@ -8,6 +8,7 @@ import { readNamedFile, syncDirectory } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { count, fields, listOf, type Shaped, text, where } from "../notes/shapes.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
+import { FILES } from "./names.ts";
 
 export const MANIFEST = "manifest.json";
 
@@ -40,7 +41,7 @@ export type SiteManifest = Shaped<typeof isManifest>;
 
 /** Returns the name or path of the folder that belongs to a backup's name or path. */
 export function filesFolderOf(backup: string): string {
-  return backup.replace(/(\.db)?$/, ".files");
+  return backup.replace(/(\.db)?$/, FILES);
 }
 
 export function manifestOf(files: readonly SiteFile[]): SiteManifest {

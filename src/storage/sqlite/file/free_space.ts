@@ -1,6 +1,11 @@
 /** With less free space, the writer limits the write-ahead log and keeps a reserve file. */
 export const LOW_SPACE_BYTES = 512 * 1024 * 1024;
 
+/** With less free space than this, a disk of `size` bytes raises the problem `disk`. */
+export function lowDiskBytes(size: number): number {
+  return Math.min(0.1 * size, 5 * 1024 ** 3);
+}
+
 export interface FreeSpace {
   /** The free disk space in bytes that is available to every user, not only to root. */
   readonly available: number;
