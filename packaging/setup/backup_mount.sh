@@ -1,0 +1,101 @@
+# shellcheck shell=sh
+# What systemd must know of the backup folder. The service never depends on the disk's mount, so it starts
+# without the disk and outlives it. A later mount reaches its sandbox without a restart.
+
+backup_dir_of_drop_in() {
+  [ ! -e "$DROP_INS/backups.conf" ] || sed -n 's/^# Backups go to "\(.*\)"\.$/\1/p' "$DROP_INS/backups.conf"
+}
+
+write_backup_drop_in() {
+  backup_drop_in >"$WORK/backups.conf"
+  if cmp -s "$WORK/backups.conf" "$DROP_INS/backups.conf"; then return; fi
+  mkdir -p "$DROP_INS"
+  write_file "$DROP_INS/backups.conf" root:root 0644 <"$WORK/backups.conf"
+  RESTART=yes
+}
+
+backup_drop_in() (
+  # systemd makes a bind mount of a folder that is named here. One below the mount point would keep the
+  # disk in use after umount.
+  if is_extra_disk "$BACKUP_MOUNT"; then opened=$BACKUP_MOUNT; else opened=$BACKUP_DIR; fi
+  quoted=\"-$(say "$opened" | sed 's/[\\"]/\\&/g; s/%/%%/g')\"
+  say "# saguin-setup writes this file." "# Backups go to \"$BACKUP_DIR\"." "[Service]"
+  case $opened in
+  /home/* | /root/*)
+    if is_extra_disk "$BACKUP_MOUNT"; then
+      # BindPaths= would not follow the disk.
+      say "ProtectHome=read-only" "ReadWritePaths=$quoted"
+    else
+      say "ProtectHome=tmpfs" "BindPaths=$quoted"
+    fi
+    ;;
+  *) say "ReadWritePaths=$quoted" ;;
+  esac
+)
+
+# A line in fstab mounts a disk only at boot. An automount would do it later too, but would block the
+# broker at each look for the missing disk. So the device itself asks for the mount of that line.
+mount_backup_disk_when_plugged() (
+  for earlier in /etc/systemd/system/*.device.d/saguin-backups.conf; do
+    [ ! -e "$earlier" ] || { rm "$earlier" && rmdir --ignore-fail-on-non-empty "${earlier%/*}"; }
+  done
+  is_extra_disk "$BACKUP_MOUNT" || exit 0
+  uuid=$(disk_tag UUID "$BACKUP_MOUNT_NOW")
+  if [ -z "$uuid" ] || has_option noauto "$(fstab_options "$BACKUP_MOUNT")"; then exit 0; fi
+  device=/etc/systemd/system/$(systemd-escape --path --suffix=device "/dev/disk/by-uuid/$uuid")
+  mkdir -p "$device.d"
+  say "# saguin-setup writes this file, so that the backup disk is mounted whenever it is plugged in." \
+    "[Unit]" "Wants=$(systemd-escape --path --suffix=mount "$BACKUP_MOUNT")" |
+    write_file "$device.d/saguin-backups.conf" root:root 0644
+)
+
+note_backup_mounting() (
+  owner_options=uid=$SERVICE_USER,gid=$SERVICE_USER,umask=077
+  remount="sudo systemctl daemon-reload"
+  if [ "$BACKUP_READY" = no ]; then
+    note "" "NO BACKUP IS MADE YET: the user $SERVICE_USER cannot write to the disk as it is mounted now."
+    remount="$remount && sudo umount $(shell_word "$BACKUP_MOUNT_NOW") && sudo mount $(shell_word "$BACKUP_MOUNT")"
+  fi
+  if options=$(fstab_options "$BACKUP_MOUNT"); then
+    if [ "$BACKUP_READY" = no ]; then
+      ! lacks_modes "$BACKUP_MOUNT_NOW" || note "Give the line for $BACKUP_MOUNT in /etc/fstab the options $owner_options."
+      note "Mount the disk again:" "  $remount"
+    fi
+    if ! is_extra_disk "$BACKUP_MOUNT" || has_option x-systemd.automount "$options"; then
+      exit 0
+    elif has_option noauto "$options"; then
+      note "" "$BACKUP_MOUNT is not mounted at boot. Replace noauto with nofail in its line in /etc/fstab."
+    elif ! has_option nofail "$options"; then
+      note "" "Add the option nofail to the line for $BACKUP_MOUNT in /etc/fstab, or the machine may not boot without that disk."
+    fi
+  elif is_extra_disk "$BACKUP_MOUNT"; then
+    [ "$BACKUP_READY" = no ] || note ""
+    if fstab_line=$(backup_fstab_line "$owner_options"); then
+      note "The backup disk is not in /etc/fstab. To mount it at boot and whenever it is plugged in, type:" \
+        "  printf '\\n%s\\n' $(shell_word "$fstab_line") | sudo tee -a /etc/fstab" "  $remount"
+    else
+      note "$BACKUP_MOUNT is not in /etc/fstab. Unless something else mounts it at boot, add it with the option nofail."
+      ! lacks_modes "$BACKUP_MOUNT_NOW" || note "It also needs the options $owner_options."
+    fi
+  fi
+)
+
+# backup_fstab_line OWNER-OPTIONS fails for a share or a bind mount, whose options only the user knows.
+backup_fstab_line() (
+  uuid=$(disk_tag UUID "$BACKUP_MOUNT_NOW")
+  [ -n "$uuid" ] && [ "$(mounted FSROOT "$BACKUP_MOUNT_NOW")" = / ] || exit 1
+  type=$(mounted FSTYPE "$BACKUP_MOUNT_NOW")
+  [ "$type" != fuseblk ] || type=$(disk_tag TYPE "$BACKUP_MOUNT_NOW")
+  options=nofail,nosuid,nodev
+  ! lacks_modes "$BACKUP_MOUNT_NOW" || options=$options,$1
+  case $type in ext? | vfat | exfat) pass=2 ;; *) pass=0 ;; esac
+  say "UUID=$uuid $(say "$BACKUP_MOUNT" | sed 's/\\/\\134/g; s/ /\\040/g') $type $options 0 $pass"
+)
+
+# Quotes a word of a command that the user will paste.
+shell_word() {
+  case $1 in
+  *[!A-Za-z0-9/._-]*) say "'$(say "$1" | sed "s/'/'\\\\''/g")'" ;;
+  *) say "$1" ;;
+  esac
+}
