@@ -45,7 +45,10 @@ export function filesBeside(root: string, os: Target["os"]): Beside[] {
     { name: "CHANGELOG.md", path: "CHANGELOG.md" },
     { name: "saguin.yaml", path: "packaging/saguin.yaml" },
     ...(os === "linux"
-      ? [{ name: "saguin.service", path: "packaging/systemd/saguin.service" }]
+      ? [
+        { name: "saguin.service", path: "packaging/systemd/saguin.service" },
+        { name: "cgroup.sh", path: "packaging/cgroup.sh" },
+      ]
       : []),
   ];
 }

@@ -2,7 +2,7 @@
  * Implements `make build`. For each target it builds one executable file that needs no
  * installation, and the archive to publish. The output is in dist/:
  *
- *     saguin-<version>-<target>/          saguin, THIRD-PARTY-NOTICES.txt, files listed in beside.ts
+ *     saguin-<version>-<target>/          saguin, saguin-setup, the notices, files listed in beside.ts
  *     saguin-<version>-<target>.tar.gz    the same as an archive
  *     oci/                                build context of the container image
  *     checksums.txt                       SHA-256 of every download
@@ -32,6 +32,7 @@ import { bundle, type Program, removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
 import { compileBase, requirePinnedRuntime, runtimeOf } from "./runtimes.ts";
 import { requireLargePagesFit } from "./segments.ts";
+import { setupScript } from "./setup_script.ts";
 import { shellFile, singleFile } from "./single_file.ts";
 import { tar } from "./tar.ts";
 import { hostTarget, type Target, targetsNamed } from "./targets.ts";
@@ -91,7 +92,7 @@ async function main(): Promise<void> {
       removeTree(directory);
       throw error;
     }
-    writeBeside(directory, target, notices);
+    writeBeside(directory, target, notices, revision);
     if (target.debian !== undefined) layOutImage(target.debian, executable);
     const archive = writeArchive(directory, revision);
     const size = (path: string) => `${(Deno.statSync(path).size / 1e6).toFixed(1)} MB`;
@@ -164,11 +165,15 @@ async function compareVersion(
   }
 }
 
-function writeBeside(directory: string, target: Target, notices: string): void {
+function writeBeside(directory: string, target: Target, notices: string, revision: Revision): void {
   for (const { name, path } of filesBeside(ROOT, target.os)) {
     put(`${directory}/${name}`, Deno.readFileSync(`${ROOT}/${path}`), FILE_MODE);
   }
   Deno.writeTextFileSync(`${directory}/THIRD-PARTY-NOTICES.txt`, notices);
+  if (target.os === "linux") {
+    const script = new TextEncoder().encode(setupScript(revision.writtenAt));
+    put(`${directory}/saguin-setup`, script, EXECUTABLE_MODE);
+  }
 }
 
 /**
@@ -194,7 +199,7 @@ function writeArchive(directory: string, { writtenAt }: Revision): string {
   const name = directory.slice(directory.lastIndexOf("/") + 1);
   const entries = filesBelow(directory, ".").sort().map((file) => ({
     path: `${name}/${file}`,
-    mode: file === "saguin" ? EXECUTABLE_MODE : FILE_MODE,
+    mode: file === "saguin" || file === "saguin-setup" ? EXECUTABLE_MODE : FILE_MODE,
     bytes: Deno.readFileSync(`${directory}/${file}`),
   }));
   Deno.writeFileSync(path, gzipSync(tar(entries, writtenAt), { level: 4 }));

@@ -12,9 +12,10 @@ import { documents, filesBelow, put } from "./beside.ts";
 import { writeChecksums } from "./checksums.ts";
 import { output } from "./command.ts";
 import { debianFileName, debianVersion } from "./debian_version.ts";
-import { manualPage } from "./manual_page.ts";
+import { manualPage, setupManualPage } from "./manual_page.ts";
 import { removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
+import { setupScript } from "./setup_script.ts";
 import { type Target, targetsNamed } from "./targets.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
@@ -65,6 +66,7 @@ function debianDocuments(written: Date): Record<string, string> {
       read("LICENSE")
     }\nWhat is bundled: THIRD-PARTY-NOTICES.txt beside this file.\n`,
     "usr/share/man/man1/saguin.1.gz": manualPage(written),
+    "usr/share/man/man8/saguin-setup.8.gz": setupManualPage(written),
     "usr/share/saguin/cgroup.sh": read("packaging/cgroup.sh"),
     "usr/share/lintian/overrides/saguin": read("packaging/debian/lintian-overrides"),
   };
@@ -89,6 +91,7 @@ export async function packageOf(
     const bytes = new TextEncoder().encode(text);
     put(`${tree}/${path}`, path.endsWith(".gz") ? gzipSync(bytes, { level: 9 }) : bytes, 0o644);
   }
+  put(`${tree}/usr/sbin/saguin-setup`, new TextEncoder().encode(setupScript(writtenAt)), 0o755);
   // The package owns the folder, but not the file that postinst copies into it.
   Deno.mkdirSync(`${tree}/etc/saguin`, { recursive: true, mode: 0o755 });
 

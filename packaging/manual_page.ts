@@ -1,4 +1,4 @@
-/** Generates the saguin(1) man page from the same flag list as `--help`. */
+/** Generates the man pages from the same lists of flags as `--help`. */
 import { FLAGS } from "../src/cli/flags.ts";
 import { VERSION } from "../src/version.ts";
 
@@ -24,7 +24,27 @@ export function manualPage(written: Date): string {
     entry("/etc/saguin/saguin.yaml", "the configuration of the service"),
     entry("/var/lib/saguin", "its database"),
     ".SH SEE ALSO",
+    "saguin\\-setup(8) gives the service logins, TLS and backups.",
     "The manual is in /usr/share/doc/saguin/rfcs/manual. The service's page is http://127.0.0.1:9883/.",
+    "",
+  ].join("\n");
+}
+
+export function setupManualPage(written: Date): string {
+  const source = Deno.readTextFileSync(new URL("setup/flags.sh", import.meta.url));
+  const [, description, flags] = /^Usage: .*?\n\n(.*?)\n\n(.*?)\n\n/ms.exec(source)!;
+  return [
+    `.TH SAGUIN-SETUP 8 ${written.toISOString().slice(0, 10)} "saguin ${VERSION}"`,
+    ".SH NAME",
+    "saguin\\-setup \\- set up, check, upgrade or bring back the saguin service",
+    ".SH SYNOPSIS",
+    "\\fBsaguin\\-setup\\fR [\\fIOPTION\\fR]...",
+    ".SH DESCRIPTION",
+    escaped(description),
+    ".SH OPTIONS",
+    ...[...flags.matchAll(/^ +(.+?) {2,}(.+)$/gm)].map(([, flag, doc]) => entry(flag, doc)),
+    ".SH SEE ALSO",
+    "saguin(1), and reference/setup.md in /usr/share/doc/saguin/rfcs/manual.",
     "",
   ].join("\n");
 }

@@ -15,6 +15,10 @@ import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { retainedWarnings } from "./retained_warnings.ts";
 import { retentionWarnings } from "./retention_warnings.ts";
 
+const SERVICE_FILE = "/etc/saguin/saguin.yaml";
+const ROOT_NOTE = "note: root may read and write what the service may not; " +
+  "saguin-setup --check checks with the service's rights";
+
 export interface StartDryRun {
   readonly refusals: readonly Error[];
   /** The names of the providers whose data was read. */
@@ -70,6 +74,7 @@ export async function dryRunStart(
     lines.push(`port: ${where} for ${protocol} listener "${name}"${inUse ? ", in use now" : ""}`);
   }
   lines.push(...unread.map((data) => `not read: ${data}`), ...notes);
+  if (configuration.file === SERVICE_FILE && Deno.uid() === 0) lines.push(ROOT_NOTE);
   return { refusals, read, warnings, lines, missing };
 }
 

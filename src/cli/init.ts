@@ -9,8 +9,8 @@ import { removeIfThere } from "../platform/files.ts";
 import { CONFIGURATION_FILE, OPERATORS_FILE, TEMPLATE, USERS_FILE } from "./init_template.ts";
 import { type PasswdStreams, writePasswordFile } from "./passwd.ts";
 
-const USER = "device";
-const OPERATOR = "admin";
+export const USER = "device";
+export const OPERATOR = "admin";
 
 const PASSWORD_BYTES = 12;
 
@@ -30,8 +30,8 @@ export async function init(directory: string, on: PasswdStreams): Promise<number
       return 1;
     }
     written.push(users, operators, configuration);
-    writePasswordFile(users, `${await login(USER, userPassword)}\n`);
-    writePasswordFile(operators, `${await login(OPERATOR, operatorPassword)}:${EVERYTHING}\n`);
+    writePasswordFile(users, await firstLogin(USER, userPassword));
+    writePasswordFile(operators, await firstLogin(OPERATOR, operatorPassword));
     Deno.writeTextFileSync(configuration, TEMPLATE, { createNew: true });
   } catch (error) {
     if (!(error instanceof Error)) throw error;
@@ -54,10 +54,12 @@ Next:
   return 0;
 }
 
-function newPassword(): string {
+export function newPassword(): string {
   return Buffer.from(crypto.getRandomValues(new Uint8Array(PASSWORD_BYTES))).toString("hex");
 }
 
-async function login(user: string, password: string): Promise<string> {
-  return `${user}:${writeHash(await hashPassword(new TextEncoder().encode(password)))}`;
+/** Returns the text of a new password file. */
+export async function firstLogin(user: string, password: string): Promise<string> {
+  const hash = writeHash(await hashPassword(new TextEncoder().encode(password)));
+  return user === OPERATOR ? `${user}:${hash}:${EVERYTHING}\n` : `${user}:${hash}\n`;
 }

@@ -4,16 +4,41 @@ export const CONFIGURATION_FILE = "saguin.yaml";
 export const USERS_FILE = "users.passwd";
 export const OPERATORS_FILE = "operators.passwd";
 
-export const TEMPLATE =
-  `# The configuration of a saguin broker. A key that is not written here has its default.
-# Paths start at the folder of this file. The broker keeps its data in saguin-data/.
-# Check a change with: saguin --check-config ${CONFIGURATION_FILE} --strict
+/** What differs between the file of `--init` and that of `saguin-setup`. Lines come indented. */
+export interface TemplateParts {
+  readonly dataFolder: string;
+  readonly checkCommand: string;
+  readonly addUserCommand: string;
+  readonly editsFile: string;
+  readonly tlsListener: string;
+  /** The lines after `edits_file`, up to the channels. */
+  readonly rest: string;
+}
+
+export const NO_TLS_LISTENER = `        # - name: tls
+        #   address: ":8883"
+        #   tls: {cert_file: cert.pem, key_file: key.pem}`;
+
+export const TEMPLATE = fillTemplate({
+  dataFolder: "saguin-data",
+  checkCommand: `saguin --check-config ${CONFIGURATION_FILE} --strict`,
+  addUserCommand: `saguin --passwd add ${USERS_FILE} NAME`,
+  editsFile: "saguin-edits.yaml",
+  tlsListener: NO_TLS_LISTENER,
+  rest: `  # To add and remove MQTT users on the page, remove the # of the next line and restart.
+  # auth: {users: {}}`,
+});
+
+export function fillTemplate(parts: TemplateParts): string {
+  return `# The configuration of a saguin broker. A key that is not written here has its default.
+# Paths start at the folder of this file. The broker keeps its data in ${parts.dataFolder}/.
+# Check a change with: ${parts.checkCommand}
 
 ${DEFAULTS_LINE} # the recommended defaults for the keys that are not written here
 
 broker:
   mqtt:
-    # Add a user with: saguin --passwd add ${USERS_FILE} NAME
+    # Add a user with: ${parts.addUserCommand}
     password_file: ${USERS_FILE}
     control_characters: refuse # in topics and properties; many clients disconnect on them
     single_identifier_for: ["nodered*", "node-red*"] # Node-RED drops messages with several Subscription Identifiers
@@ -22,18 +47,15 @@ broker:
       tcp:
         - name: plain
           address: ":1883" # every interface; 127.0.0.1:1883 admits only this machine
-        # - name: tls
-        #   address: ":8883"
-        #   tls: {cert_file: cert.pem, key_file: key.pem}
+${parts.tlsListener}
   session:
     store_after: 50ms # spares an SD card: a message that its subscribers take at once is not written
   # The web page, /health and /metrics are at http://127.0.0.1:9883/.
   operations:
     password_file: ${OPERATORS_FILE}
     actions: true # operators see payloads and make changes, as far as their scopes reach
-    edits_file: saguin-edits.yaml # the page saves its tables and alerts here
-  # To add and remove MQTT users on the page, remove the # of the next line and restart.
-  # auth: {users: {}}
+    edits_file: ${parts.editsFile} # the page saves its tables and alerts here
+${parts.rest}
 
 # A channel is for replay: a new subscriber first gets the stored messages again. So never
 # put commands into one. For history and plots use a table, as below.
@@ -53,3 +75,4 @@ channels:
 #       rollups:
 #         - {table: zigbee_hourly, every: 1h, by: [device], values: [temperature, humidity], retention_period: 400d}
 `;
+}

@@ -97,6 +97,24 @@ export function missingFolders(configuration: Configuration): string[] {
   });
 }
 
+/** Returns a sentence for each folder that this process can neither write nor make. */
+export function unwritableFolders(configuration: Configuration): string[] {
+  return [...neededBy(configuration)].flatMap(({ by, folder }) => {
+    try {
+      const [outermost] = missingUpTo(folder);
+      demandWritable(outermost === undefined ? folder : dirname(outermost));
+      return [];
+    } catch (error) {
+      return `${by} needs the folder ${folder}, which cannot be written: ${reason(error)}`;
+    }
+  });
+}
+
+/** It makes and removes an empty file, because Deno's `access` ignores groups and read-only mounts. */
+export function demandWritable(folder: string): void {
+  Deno.removeSync(Deno.makeTempFileSync({ dir: folder, prefix: ".saguin-check-" }));
+}
+
 export function isMadeAtStart(folder: string, configuration: Configuration): boolean {
   return neededBy(configuration).some((needed) => `${needed.folder}/`.startsWith(`${folder}/`));
 }

@@ -5,6 +5,11 @@
  */
 import { visible } from "../../platform/text/visible.ts";
 import type { Dependencies } from "../main.ts";
+import { awaitHealth, checkSite, inService } from "./in_service.ts";
+import { inspectStep } from "./inspect.ts";
+import { loginsStep } from "./logins.ts";
+import { siteStep } from "./site.ts";
+import { backUpForUpgrade } from "./upgrade_backup.ts";
 
 /**
  * Prints its facts as lines of `NAME VALUE`, and returns the exit code.
@@ -12,7 +17,14 @@ import type { Dependencies } from "../main.ts";
  */
 type SetupStep = (operands: readonly string[], on: Dependencies) => number | Promise<number>;
 
-const STEPS: Readonly<Record<string, SetupStep>> = {};
+const STEPS: Readonly<Record<string, SetupStep>> = {
+  inspect: inspectStep,
+  site: siteStep,
+  logins: loginsStep,
+  check: inService(checkSite),
+  health: inService(awaitHealth),
+  backup: inService(backUpForUpgrade),
+};
 
 export async function setupStep(
   [name = "", ...operands]: readonly string[],

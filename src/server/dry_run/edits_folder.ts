@@ -4,15 +4,14 @@ import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { reason } from "../../config/walk.ts";
 import { behindLinks } from "../../platform/files.ts";
-import { isMadeAtStart } from "../folders.ts";
+import { demandWritable, isMadeAtStart } from "../folders.ts";
 
-/** It makes and removes an empty file, because Deno's `access` ignores groups and read-only mounts. */
 export function editsFolderWarnings({ settings, configuration }: ConfigurationPair): string[] {
   const file = editsFileOf(settings);
   if (file === undefined) return [];
   const folder = dirname(behindLinks(file));
   try {
-    Deno.removeSync(Deno.makeTempFileSync({ dir: folder, prefix: ".saguin-check-" }));
+    demandWritable(folder);
     return [];
   } catch (error) {
     if (error instanceof Deno.errors.NotFound && isMadeAtStart(folder, configuration)) return [];

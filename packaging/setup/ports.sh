@@ -1,0 +1,35 @@
+# shellcheck shell=sh
+# Names the program that has a port. It reads /proc, because a small system has no ss.
+
+# require_ports PORTS dies if a program other than the service listens on one of these TCP ports.
+require_ports() (
+  for port in $1; do
+    for inode in $(listening_inodes "$port"); do
+      # Processes end while find looks at them.
+      pid=$(find /proc/[0-9]*/fd -lname "socket:\[$inode\]" 2>/dev/null | cut -d / -f 3 | sort -n | tail -n 1)
+      if [ -z "$pid" ]; then
+        listening_inodes "$port" | grep -qx "$inode" || continue
+        die "a program outside this system has port $port, so nothing was changed"
+      fi
+      [ "$pid" = "$(service_pid)" ] || refuse_port "$port" "$pid"
+    done
+  done
+)
+
+listening_inodes() {
+  for ports_table in /proc/net/tcp /proc/net/tcp6; do
+    [ ! -e $ports_table ] ||
+      awk -v end="$(printf ':%04X$' "$1")" '$4 == "0A" && $2 ~ end { print $10 }' $ports_table
+  done
+}
+
+refuse_port() {
+  ports_name=$(tr -cd '[:print:]' <"/proc/$2/comm")
+  ports_unit=$(sed -n 's|.*:/system\.slice/\([^/]*\.service\)$|\1|p' "/proc/$2/cgroup" | head -n 1)
+  ports_advice="Stop it or give it another port, and run the setup again."
+  # The unit may be one that has only started the program, such as cron or Docker.
+  if [ "$ports_unit" = "$ports_name.service" ]; then
+    ports_advice="If you no longer need it, run \"sudo systemctl disable --now $ports_name\", and the setup again."
+  fi
+  die "$ports_name (process $2${ports_unit:+ of $ports_unit}) has port $1, so nothing was changed." "$ports_advice"
+}

@@ -1,0 +1,116 @@
+# shellcheck shell=sh
+# Installs and upgrades the executable, the user, the unit and this script. They get the paths of the
+# Debian package, so that the package can take them over.
+
+# Sets SAGUIN to an executable of this script's version, and INSTALL to first, upgrade or none.
+plan_program() {
+  ARCHIVE=${SCRIPT%/*} ARCHIVE_MARK=/usr/share/saguin/from-archive INSTALL=none SAGUIN=$EXECUTABLE
+  if [ ! -f "$ARCHIVE/saguin" ] || [ ! -f "$ARCHIVE/saguin.service" ] || [ ! -f "$ARCHIVE/cgroup.sh" ]; then
+    ARCHIVE='' SAGUIN=/usr/bin/saguin
+    if [ ! -x $SAGUIN ] || [ -z "$UNIT_FILE" ]; then
+      die "saguin is not installed. Unpack the whole archive, and run the saguin-setup that is in it."
+    fi
+  elif ! cmp -s "$ARCHIVE/saguin" "$EXECUTABLE"; then
+    INSTALL=first
+    if [ -e "$EXECUTABLE" ] && [ "$ONLY_CHECK" = no ]; then plan_upgrade; fi
+    stage_executable
+  fi
+  program_version=$(version_of "$SAGUIN")
+  [ "$program_version" = "$VERSION" ] ||
+    die "this script is of version $VERSION, but saguin of $program_version. Use the script of that version."
+}
+
+plan_upgrade() {
+  INSTALL=upgrade
+  OLD_VERSION=$(version_of "$EXECUTABLE")
+  if is_packaged "$EXECUTABLE"; then
+    die "$EXECUTABLE ($OLD_VERSION) belongs to the Debian package, so nothing was changed." \
+      "Upgrade it with \"sudo apt install ./saguin_VERSION_ARCH.deb\", and use its own \"sudo saguin-setup\"."
+  fi
+  # With a tilde, a pre-release sorts before its release.
+  say "$OLD_VERSION" "$VERSION" | sed 's/-/~/' | sort -CV ||
+    die "saguin $OLD_VERSION is installed, and this archive has the older $VERSION, so nothing was changed." \
+      "An older broker may not open the data. upgrades.md of the manual says how to go back."
+}
+
+is_packaged() { has dpkg-query && dpkg-query --search "$(readlink -f "$1")" >/dev/null 2>&1; }
+
+version_of() (
+  line=$("$1" --version) ||
+    die "$1 does not run here. This machine needs an archive for $(uname -m), perhaps the portable one."
+  say "$line" | cut -d ' ' -f 2
+)
+
+# The download may be where the service cannot look, or on a disk from which no program may run.
+stage_executable() {
+  install -D -m 755 "$ARCHIVE/saguin" "$STAGE/saguin" || die "cannot copy the executable to $STAGE"
+  SAGUIN=$STAGE/saguin
+  export SAGUIN_CACHE="$STAGE/cache"
+}
+
+# The old broker goes on running if either step fails.
+prepare_upgrade() {
+  say "Checking the site with saguin $VERSION, and making a backup."
+  in_service check || die_of_step "saguin $VERSION would not start on this site, so nothing was upgraded"
+  note "Upgraded from $OLD_VERSION to $VERSION."
+  back_up_for_upgrade
+}
+
+back_up_for_upgrade() {
+  in_service backup || die_of_step "there is no backup, so nothing was upgraded"
+  rm -f "$PENDING/back-up"
+  fact backup "$WORK/said" | while IFS= read -r program_backup; do
+    note "The backup from before is $program_backup. Delete it once you no longer need it."
+  done
+}
+
+install_program() {
+  if [ -z "$UNIT_FILE" ] && ! is_packaged "$EXECUTABLE"; then
+    mkdir -p "${ARCHIVE_MARK%/*}"
+    say "saguin-setup has installed the executable and the unit." | write_file $ARCHIVE_MARK root:root 644
+  fi
+  if [ "$INSTALL" != none ]; then install_executable; fi
+  if [ -z "$UNIT_FILE" ] || [ "$SITE" = new ]; then make_user_and_folders; fi
+  if [ -n "$ARCHIVE" ] && [ -e $ARCHIVE_MARK ] && [ "$EXECUTABLE" = /usr/bin/saguin ]; then
+    # The portable file unpacks for all users here, as it does in the package.
+    SAGUIN_CACHE=/usr/lib/saguin "$EXECUTABLE" --version >/dev/null ||
+      warn "nothing is unpacked in /usr/lib/saguin; the service unpacks into its own cache"
+    install_copy "$SCRIPT" /usr/sbin/saguin-setup 755
+    install_copy "$ARCHIVE/cgroup.sh" /usr/share/saguin/cgroup.sh 644
+    install_copy "$ARCHIVE/saguin.service" /usr/lib/systemd/system/saguin.service 644
+  fi
+  program_found=$(command -v saguin) || return 0
+  cmp -s "$program_found" "$EXECUTABLE" ||
+    note "The command saguin is $program_found, which differs from the service's $EXECUTABLE."
+}
+
+install_executable() {
+  say "Installing saguin $VERSION as $EXECUTABLE."
+  # The copy comes first, so that a full disk stops no broker.
+  write_file "$EXECUTABLE.new" root:root 755 <"$SAGUIN"
+  # A running broker may still load parts of what it was unpacked from.
+  if [ -n "$UNIT_FILE" ]; then systemctl stop saguin.service; fi
+  if [ "$EXECUTABLE" = /usr/bin/saguin ]; then rm -rf /usr/lib/saguin; fi
+  mv -fT "$EXECUTABLE.new" "$EXECUTABLE"
+  sync "${EXECUTABLE%/*}"
+  SAGUIN=$EXECUTABLE RESTART=yes
+  unset SAGUIN_CACHE
+  rm -rf "$STAGE"
+}
+
+# install_copy FROM TO MODE
+install_copy() {
+  if cmp -s "$1" "$2"; then return 0; fi
+  mkdir -p "${2%/*}"
+  write_file "$2" root:root "$3" <"$1"
+}
+
+make_user_and_folders() {
+  getent group "$SERVICE_USER" >/dev/null || groupadd --system "$SERVICE_USER"
+  getent passwd "$SERVICE_USER" >/dev/null || useradd --system --gid "$SERVICE_USER" --no-create-home \
+    --home-dir "$DATA" --shell /usr/sbin/nologin "$SERVICE_USER"
+  [ "$SITE" = new ] || return 0
+  install -d -o "$SERVICE_USER" -g "$SERVICE_USER" -m 750 "$DATA"
+  # What root makes there belongs to the service's group.
+  install -d -o root -g "$SERVICE_USER" -m 2755 "$ETC"
+}

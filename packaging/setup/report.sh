@@ -1,0 +1,66 @@
+# shellcheck shell=sh
+# The last words of a run. A failed write ends the script, which keeps the passwords for the next run.
+
+report() {
+  if systemctl is-enabled saguin.service >/dev/null; then
+    say "" "saguin is running, and starts at every boot." ""
+  else
+    say "" "saguin is running. To start it at every boot, run: sudo systemctl enable saguin" ""
+  fi
+  report_addresses
+  if [ "$SITE" != other ]; then
+    inspect_site
+    report_site
+  fi
+  if [ -s "$WORK/notes" ]; then
+    say ""
+    cat "$WORK/notes"
+  fi
+}
+
+report_line() { printf '  %-14s %s\n' "$1" "$2"; }
+
+report_addresses() (
+  # A machine with containers has many addresses, of which devices use none.
+  everywhere="$(uname -n) $(machine_addresses | awk '!/:/ && ++count <= 3')"
+  while read -r protocol security port hosts; do
+    case $hosts in '' | 0.0.0.0 | ::) hosts=$everywhere ;; esac
+    case $protocol-$security in
+    operations-tls) label="Web page" before=https:// after=/ ;;
+    operations-plain) label="Web page" before=http:// after=/ ;;
+    *-tls) label="$protocol over TLS" before='' after='' ;;
+    *) label=$protocol before='' after='' ;;
+    esac
+    line=
+    for host in $hosts; do
+      case $host in *:*) host="[$host]" ;; esac
+      line="${line:+$line  }$before$host:$port$after"
+    done
+    report_line "$label" "$line"
+  done <"$WORK/listeners"
+)
+
+report_site() {
+  report_login "MQTT user" device users.passwd
+  report_login "Page login" admin operators.passwd
+  if [ -n "$(site_fact ntfy_topic)" ]; then
+    report_line Phone "in the app ntfy, subscribe to the topic $(site_fact ntfy_topic)"
+  elif [ -n "$(site_fact phone)" ]; then
+    report_line Phone "alerts go to $(site_fact phone)"
+  fi
+  if [ -e "$ETC/ca.pem" ]; then report_line CA "$ETC/ca.pem, which clients need for TLS"; fi
+  if [ -n "$BACKUP_DIR" ]; then report_line Backups "$BACKUP_DIR"; fi
+  report_line Configuration "$CONFIG; check a change with: sudo saguin-setup --check"
+  if [ -e "$PENDING/device.password" ] || [ -e "$PENDING/admin.password" ]; then
+    say "" "Note the passwords now. Only their hashes are kept."
+  fi
+}
+
+# report_login LABEL USER FILE
+report_login() {
+  if [ -e "$PENDING/$2.password" ]; then
+    report_line "$1" "$2  password $(cat "$PENDING/$2.password")"
+  elif [ -e "$ETC/$3" ]; then
+    report_line "$1" "as before; set a password with: sudo saguin --passwd add $ETC/$3 $2"
+  fi
+}

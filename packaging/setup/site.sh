@@ -1,0 +1,167 @@
+# shellcheck shell=sh
+# Finds out which kind of site the machine has, and writes or changes it.
+
+inspect_site() { step inspect "$CONFIG" "$DATA" >"$WORK/site"; }
+
+site_fact() { fact "$1" "$WORK/site"; }
+
+# Sets SITE to new, to ours if the setup has made it, or to other with the reason in WHY_OTHER.
+find_site() {
+  inspect_site
+  SITE=other
+  if [ -e "$PENDING/restoring" ]; then
+    [ -n "$FROM" ] || die "a run with --from was interrupted. Repeat it with --from."
+    SITE=new
+  elif [ -e "$MARK" ] && [ "$(site_fact packaged)" = no ]; then
+    SITE=ours
+  elif has_own_unit; then
+    WHY_OTHER="its service has settings of its own (systemctl cat saguin)"
+  elif exists "$CONFIG" && [ "$(site_fact packaged)" != yes ]; then
+    WHY_OTHER="$CONFIG was written or edited by hand"
+  elif [ "$(site_fact data)" = no ] || { [ -e "$MARK" ] && [ -e "$PENDING/new" ]; }; then
+    SITE=new
+  elif exists "$CONFIG"; then
+    WHY_OTHER="$DATA holds data"
+  else
+    die "$DATA holds data, but $CONFIG is missing, so nothing was changed." \
+      "Put that file back, or move the data away for a new site."
+  fi
+}
+
+plan_other_site() {
+  if [ "$FROM$HAS_CHOICES" != no ]; then
+    die "this machine has a site, and $WHY_OTHER. The setup leaves such a site as it is," \
+      "so it cannot apply your flags, and nothing was changed. reference/by-hand.md of the manual has the steps."
+  fi
+  # Something else starts this site, and a second broker must not take over its files.
+  [ -n "$UNIT_FILE" ] || getent passwd "$SERVICE_USER" >/dev/null ||
+    die "$WHY_OTHER, but there is no saguin.service, so nothing was changed." \
+      "For a new site, move $ETC and $DATA away. --from takes a folder of --init."
+  note "The site keeps its configuration, passwords and data, because $WHY_OTHER."
+}
+
+# A site that the setup has made gives way only while nobody has edited it or stored anything.
+plan_coming_back() {
+  if [ "$SITE" = ours ] && [ -e "$PENDING/restored" ] && [ "$(cat "$PENDING/restored")" = "$FROM" ]; then
+    say "An interrupted run has brought the site back already, so this one finishes it."
+    FROM='' BACKUP_DIR='' SECRETS_ON_FAT=no
+    return 0
+  fi
+  if [ "$(site_fact data)" = yes ] && [ ! -e "$PENDING/restoring" ]; then
+    die "this machine's site holds data in $DATA, which --from would replace, so nothing was changed"
+  fi
+  if [ "$SITE" = ours ] && { [ "$(site_fact unedited)" != yes ] || has_own_unit; }; then
+    die "this machine's site has been edited, and --from would replace it, so nothing was changed"
+  fi
+  SITE=new FROM_PORTS='1883 8883 9883' FROM_NEEDS_SITE=no
+  from_inspect
+  require_ports "$FROM_PORTS"
+}
+
+plan_site() {
+  plan_certificates
+  if [ "$SITE" = new ] && [ -z "$FROM" ]; then ask_questions; fi
+  if [ "$REMOTE_PAGE $TLS" = "yes no" ] && [ -z "$FROM" ] && ! exists "$ETC/page.pem"; then
+    REMOTE_PAGE=no
+    note "Without TLS the page stays closed to other machines. Give --remote-page again in that run."
+  fi
+  NEW_BACKUP_FOLDER=yes
+  if [ "$SITE" = ours ]; then
+    if [ "$BACKUP_DIR$SECRETS_ON_FAT" = no ]; then NEW_BACKUP_FOLDER=no; fi
+    BACKUP_DIR=${BACKUP_DIR:-$(site_fact backup_dir)} BACKUP_FILES=$(site_fact backup_files)
+    if [ "$(site_fact remote_page)" = yes ]; then REMOTE_PAGE=yes; fi
+  fi
+  if [ "$NEW_BACKUP_FOLDER" = yes ]; then
+    BACKUP_DIR=${BACKUP_DIR:-$DEFAULT_BACKUP_DIR}
+    plan_backup_folder
+  fi
+  WRITES_SITE=yes
+  # A file that needs the service's variables has no facts, and its certificates are still renewed.
+  if [ -n "$FROM" ] || [ "$SITE $HAS_CHOICES $(site_fact unedited)" = "ours no " ]; then
+    WRITES_SITE=no
+  else
+    draft_site
+    require_ports "$(fact port "$WORK/draft")"
+  fi
+}
+
+draft_site() {
+  printf %s "$PHONE" >"$WORK/phone"
+  step site --file="$CONFIG" --output="$WORK/saguin.yaml" --site="$SITE" --backup-dir="$BACKUP_DIR" \
+    --backup-files="$BACKUP_FILES" --tls="$TLS" --remote-page="$REMOTE_PAGE" --phone-file="$WORK/phone" >"$WORK/draft"
+}
+
+make_site() {
+  if [ "$NEW_BACKUP_FOLDER" = yes ]; then make_backup_folder; fi
+  if [ -n "$FROM" ]; then restore_site; fi
+  site_planned="$TLS $REMOTE_PAGE"
+  if [ "$TLS" = yes ]; then make_certificates; fi
+  if [ -e "$ETC/ca.pem" ] && [ -n "$BACKUP_DIR" ]; then copy_ca_to_backups; fi
+  if [ "$SITE" = new ]; then
+    RESTART=yes
+    write_file "$PENDING/new" root:root 600 </dev/null
+    say "saguin-setup has made this site, and renews its certificates." | write_file "$MARK" root:root 644
+  fi
+  if [ "$WRITES_SITE" = yes ]; then
+    if [ -n "$FROM" ] || [ "$site_planned" != "$TLS $REMOTE_PAGE" ]; then draft_site; fi
+    write_site
+  fi
+  if [ -n "$FROM" ]; then
+    mv "$PENDING/restoring" "$PENDING/restored"
+    sync "$PENDING"
+  fi
+}
+
+restore_site() {
+  systemctl stop saguin.service
+  if [ ! -e "$PENDING/restoring" ]; then
+    inspect_site
+    if [ "$(site_fact data)" = yes ]; then
+      systemctl start saguin.service
+      end_changes
+      die "this machine's site has stored data meanwhile, so --from leaves it as it is"
+    fi
+    # Devices may have the passwords and the CA of the site that gives way.
+    if [ -n "$(find "$ETC/" -mindepth 1 ! -name saguin.yaml)" ]; then
+      site_aside=$(mktemp -d "$ETC.replaced-XXXXXX")
+      cp -a "$ETC/." "$site_aside"
+      sync -f "$site_aside"
+      note "The files that were in $ETC are now in $site_aside."
+    fi
+  fi
+  # After a power cut, no broker may start on half a site.
+  systemctl --quiet disable saguin.service
+  sync -f /etc/systemd/system
+  say "$FROM" | write_file "$PENDING/restoring" root:root 600
+  find "$ETC/" -mindepth 1 -delete
+  rm -f "$PENDING"/*.password
+  from_restore
+  WRITES_SITE=$FROM_NEEDS_SITE
+}
+
+# The configuration comes last, so that a site either has all its files or counts as new.
+write_site() {
+  if [ "$SITE" = new ]; then
+    step logins "$ETC" "$PENDING"
+    chgrp "$SERVICE_USER" "$ETC/users.passwd" "$ETC/operators.passwd"
+    chmod g+r "$ETC/users.passwd" "$ETC/operators.passwd"
+    sync -f "$ETC"
+  elif cmp -s "$WORK/saguin.yaml" "$CONFIG"; then
+    return 0
+  else
+    cp "$CONFIG" "$WORK/former.yaml"
+  fi
+  write_configuration "$WORK/saguin.yaml"
+  RESTART=yes
+}
+
+# Others may not read it, because a phone's URL is a secret.
+write_configuration() { write_file "$(readlink -f "$CONFIG")" "root:$SERVICE_USER" 640 <"$1"; }
+
+check_site() {
+  if ! in_service check; then
+    if [ -e "$WORK/former.yaml" ]; then write_configuration "$WORK/former.yaml"; fi
+    die_of_step "the service would not start on this site"
+  fi
+  sed -n '/^warning: /p' "$WORK/said" >&2
+}

@@ -1,0 +1,54 @@
+/** The step `inspect FILE DATA-FOLDER`, which says what the machine has. It changes nothing. */
+import { createHash } from "node:crypto";
+import { existsSync } from "node:fs";
+import { loadConfiguration } from "../../config/load.ts";
+import { shownWebhookUrl } from "../../config/resolve/webhooks.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { visible } from "../../platform/text/visible.ts";
+import { tryPorts } from "../../server/dry_run/ports.ts";
+import type { Dependencies } from "../main.ts";
+import { ntfyTopicOf } from "./phone.ts";
+import { choicesOf, siteText } from "./site_template.ts";
+import { holdsData } from "./stored.ts";
+
+/** The SHA-256 of packaging/saguin.yaml in each release. A change of that file adds a line. */
+const PACKAGE_FILES = new Set([
+  "6ea8d6d81150fcff9f8f53c94a52605ea5810a3fd5350ea433d620bbcb3f7ae8", // 0.1.0-rc.1
+  "2c76fc2409949a375aaaf41b86edf4d27d2f3d65e7e599a775897cd09314e8b7", // 0.1.0-rc.1
+  "8db2f9e31c38f3626abd075652251d7f035dc090bce2b68d3e1519ad9a002c8e", // 0.2.0
+  "f9b0e84a7dca52a75adfe46d5f830213069d08106815cf766119d246ffa1948a", // 0.3.0 to 0.7.0
+  "b3c90f9822db7b7b8acaddb4a24eb0331e999813fcdd6e065b1db072f443ae20",
+]);
+
+export async function inspectStep(
+  [file, folder]: readonly string[],
+  on: Dependencies,
+): Promise<number> {
+  const print = (name: string, value: string | number | boolean) =>
+    on.stdout(`${name} ${value === true ? "yes" : value === false ? "no" : value}\n`);
+  try {
+    print("data", await holdsData(folder));
+  } catch (error) {
+    const why = visible(errorText(error));
+    on.stderr(`saguin-setup: warning: the database in ${folder} cannot be read: ${why}\n`);
+    print("data", true);
+  }
+  if (!existsSync(file)) return 0;
+  const bytes = on.options.readFile(file);
+  print("packaged", PACKAGE_FILES.has(createHash("sha256").update(bytes).digest("hex")));
+  const loading = loadConfiguration(file, on.options);
+  // The file may need the service's variables. The step `check` has them, and reports the errors.
+  if ("findings" in loading) return 0;
+  const choices = choicesOf(loading.configuration);
+  print("unedited", siteText(choices) === new TextDecoder().decode(bytes));
+  print("backup_dir", choices.backupDir);
+  print("backup_files", choices.backupFiles);
+  print("tls", choices.tls);
+  print("remote_page", choices.remotePage);
+  print("phone", choices.phone && shownWebhookUrl(choices.phone));
+  print("ntfy_topic", ntfyTopicOf(choices.phone) ?? "");
+  for (const { port, error } of await tryPorts(loading.configuration)) {
+    if (error?.cause instanceof Deno.errors.AddrInUse) print("busy_port", port!);
+  }
+  return 0;
+}

@@ -1,0 +1,84 @@
+/** The configuration that `saguin-setup` writes. */
+import type { Configuration } from "../../config/configuration.ts";
+import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
+import { fillTemplate, NO_TLS_LISTENER, USERS_FILE } from "../init_template.ts";
+
+const DATA = "/var/lib/saguin";
+export const CHECK_COMMAND = "sudo saguin-setup --check";
+
+export interface SiteChoices {
+  readonly backupDir: string;
+  readonly backupFiles: boolean;
+  readonly tls: boolean;
+  readonly remotePage: boolean;
+  /** The URL that gets the alerts, or empty. */
+  readonly phone: string;
+}
+
+export const TLS_LISTENER = `        - name: tls
+          address: ":8883"
+          tls: {cert_file: mqtt.pem, key_file: mqtt.key}`;
+
+export const PAGE_LISTENERS = `    listen:
+      tcp:
+        - name: local
+          address: 127.0.0.1:9883
+        - name: remote
+          address: ":9443"
+          tls: {cert_file: page.pem, key_file: page.key}
+`;
+
+export function backupLines({ backupDir, backupFiles }: SiteChoices): string {
+  return `        backup_dir: ${JSON.stringify(backupDir)}
+        backup_files: ${backupFiles} # whether backups hold this file, the passwords and the certificates
+`;
+}
+
+export function phoneBridge(url: string): string {
+  return `  phone:
+    peer: ${JSON.stringify(url)}
+    format: raw
+    max_publish_rate: 1
+    send_existing_values: true # begin with what is firing
+    keep: 16MiB # without a size, messages wait only 7 days
+    topics:
+      - {direction: out, filter: "$SYS/alerts/#"}`;
+}
+
+export function siteText(choices: SiteChoices): string {
+  const bridges = choices.phone && `\n\nbridges:\n${phoneBridge(choices.phone)}`;
+  return fillTemplate({
+    dataFolder: DATA,
+    checkCommand: CHECK_COMMAND,
+    addUserCommand: `sudo saguin --passwd add /etc/saguin/${USERS_FILE} NAME`,
+    editsFile: `${DATA}/saguin-edits.yaml`,
+    tlsListener: choices.tls ? TLS_LISTENER : NO_TLS_LISTENER,
+    rest: (choices.remotePage ? PAGE_LISTENERS : "") +
+      `  auth: {users: {}} # the page adds and removes MQTT users
+  start_link: false # the log never gets a link that allows everything on the page
+  storage:
+    providers:
+      disk:
+        file_path: ${DATA}/saguin.db
+        page_size: ${GATEWAY_PAGE_SIZE} # spares an SD card
+${backupLines(choices)}        backup_interval: 1d
+        backup_keep: 2
+        backup_may_fail: true # a missing or full backup disk never stops the broker
+
+alerts:
+  broker: true # the broker's own problems, such as a full disk, raise alerts${bridges}`,
+  });
+}
+
+/** Reads the choices back, also from a file that has been edited. */
+export function choicesOf({ storage, bridges, files }: Configuration): SiteChoices {
+  const provider = [...storage.providers.values()].filter((it) => it.type === "sqlite")
+    .find(({ backupDir }) => backupDir !== undefined);
+  return {
+    backupDir: provider?.backupDir ?? "",
+    backupFiles: provider?.backupFiles ?? false,
+    tls: files.paths.includes("/etc/saguin/mqtt.pem"),
+    remotePage: files.paths.includes("/etc/saguin/page.pem"),
+    phone: bridges.find(({ name }) => name === "phone")?.webhook?.url ?? "",
+  };
+}
