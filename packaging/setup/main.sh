@@ -18,7 +18,7 @@ plan_program
 
 if [ "$ONLY_CHECK" = yes ]; then
   check_site
-  sed '/^warning: /d; /^passed$/d' "$WORK/said"
+  sed '/^warning: /d; /^note: only sudo /d; /^passed$/d' "$WORK/said"
   exit
 fi
 

@@ -22,6 +22,10 @@ plan_program() {
 
 plan_upgrade() {
   INSTALL=upgrade
+  if [ -L "$EXECUTABLE" ] || ! say "$EXECUTABLE" | grep -qE '^/(usr|opt|bin)/'; then
+    die "the service starts $EXECUTABLE, which is a link or lies outside /usr and /opt, so nothing was changed." \
+      "Upgrade it in the way that it was installed."
+  fi
   OLD_VERSION=$(version_of "$EXECUTABLE")
   if is_packaged "$EXECUTABLE"; then
     die "$EXECUTABLE ($OLD_VERSION) belongs to the Debian package, so nothing was changed." \

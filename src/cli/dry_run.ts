@@ -1,4 +1,5 @@
 /** Tells `--check-config` what a start would say. */
+import { existsSync } from "node:fs";
 import { providersInUse } from "../config/providers_in_use.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { behindLinks, inodeAt } from "../platform/files.ts";
@@ -16,8 +17,9 @@ import { retainedWarnings } from "./retained_warnings.ts";
 import { retentionWarnings } from "./retention_warnings.ts";
 
 const SERVICE_FILE = "/etc/saguin/saguin.yaml";
-const ROOT_NOTE = "note: root may read and write what the service may not; " +
-  "saguin-setup --check checks with the service's rights";
+const SETUP_SCRIPT = "/usr/sbin/saguin-setup";
+const SERVICE_NOTE =
+  "note: only sudo saguin-setup --check tests what the service may read and write";
 
 export interface StartDryRun {
   readonly refusals: readonly Error[];
@@ -74,7 +76,7 @@ export async function dryRunStart(
     lines.push(`port: ${where} for ${protocol} listener "${name}"${inUse ? ", in use now" : ""}`);
   }
   lines.push(...unread.map((data) => `not read: ${data}`), ...notes);
-  if (configuration.file === SERVICE_FILE && Deno.uid() === 0) lines.push(ROOT_NOTE);
+  if (configuration.file === SERVICE_FILE && existsSync(SETUP_SCRIPT)) lines.push(SERVICE_NOTE);
   return { refusals, read, warnings, lines, missing };
 }
 

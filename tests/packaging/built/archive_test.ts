@@ -26,6 +26,10 @@ Deno.test("01 7 an archive unpacks into one directory, whose pages link to what 
         assert.ok(files.has(file), `${name} has no ${file}`);
       }
       assert.equal(Deno.statSync(`${inside}/saguin`).mode! & 0o777, 0o755);
+      if (name.includes("linux")) {
+        assert.ok(files.has("cgroup.sh") && files.has("saguin.service"));
+        assert.match(await output(`${inside}/saguin-setup`, ["--help"]), /^Usage: /);
+      }
       assert.deepEqual(deadLinks(files, (page) => Deno.readTextFileSync(`${inside}/${page}`)), []);
     } finally {
       Deno.removeSync(directory, { recursive: true });
