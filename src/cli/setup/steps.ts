@@ -5,6 +5,7 @@
  */
 import { visible } from "../../platform/text/visible.ts";
 import type { Dependencies } from "../main.ts";
+import { inspectFromStep, restoreFromStep } from "./from/steps.ts";
 import { awaitHealth, checkSite, inService } from "./in_service.ts";
 import { inspectStep } from "./inspect.ts";
 import { loginsStep } from "./logins.ts";
@@ -24,6 +25,8 @@ const STEPS: Readonly<Record<string, SetupStep>> = {
   check: inService(checkSite),
   health: inService(awaitHealth),
   backup: inService(backUpForUpgrade),
+  "from-inspect": inspectFromStep,
+  "from-restore": restoreFromStep,
 };
 
 export async function setupStep(

@@ -3,8 +3,8 @@ import { existsSync } from "node:fs";
 import { quoted } from "../../config/ingest/names.ts";
 import { SqliteStoredData } from "../../storage/sqlite/stored_data.ts";
 
-/** A start makes these files, and mkfs the last. Any other file counts as data. */
-const OWN_FILE = /^(saguin\.db(-wal|-shm|\.lock.*|\.disk-reserve)?|lost\+found)$/;
+/** A start, mkfs or a killed check of `--from` makes these files. Any other file counts as data. */
+const OWN_FILE = /^(saguin\.db(-wal|-shm|\.lock.*|\.disk-reserve)?|lost\+found|\.checked-copy)$/;
 const OWN_TABLE = /^(meta|channels|saguin_parts|sqlite_.*)$/;
 /** The notes that a broker writes without any client. */
 const OWN_NOTES = ["operations", "limits", "alerts", "bridges", "stop-marks", "undated"].map((

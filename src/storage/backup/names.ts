@@ -40,3 +40,13 @@ export function backupsAmong(
     return [{ name, sequence: Number(sequence), time }];
   }).sort((a, b) => a.sequence - b.sequence);
 }
+
+/** Returns undefined if `name` is not that of a scheduled backup. */
+export function providerOfBackup(name: string): string | undefined {
+  const owner = name.endsWith(".db") ? NAME.exec(name.slice(0, -3))?.[1] : undefined;
+  try {
+    return owner && decodeURIComponent(owner);
+  } catch (error) {
+    if (!(error instanceof URIError)) throw error;
+  }
+}

@@ -21,6 +21,7 @@ export function examineBackups(
   directory: string,
   backups: readonly BackupName[],
   progress?: () => void,
+  createdAt = createdAtOf,
 ): ExaminedBackup[] {
   const examined: ExaminedBackup[] = [];
   for (const backup of backups) {
@@ -33,7 +34,7 @@ export function examineBackups(
     try {
       const { size, isFile } = Deno.statSync(path);
       bytes = size;
-      const database = isFile ? databaseOf(path, continued ?? backup.name) : undefined;
+      const database = isFile ? databaseOf(path, continued ?? backup.name, createdAt) : undefined;
       examined.push({ ...backup, bytes, database });
     } catch (error) {
       const isGone = error instanceof Deno.errors.NotFound;
@@ -47,15 +48,20 @@ export function examineBackups(
  * Returns undefined for a file that is no usable database of saguin.
  * @throws if the file cannot be read
  */
-function databaseOf(path: string, ifSalvaged: string, isSecondTry = false): string | undefined {
+function databaseOf(
+  path: string,
+  ifSalvaged: string,
+  createdAt: typeof createdAtOf,
+  isSecondTry = false,
+): string | undefined {
   try {
-    return createdAtOf(path) ?? ifSalvaged;
+    return createdAt(path) ?? ifSalvaged;
   } catch (error) {
     if (/no such (table|column)|not a database/.test(errorText(error))) return undefined;
     if (!isDamaged(error)) throw error;
     if (isSecondTry) return undefined;
     // SQLite also reports damage if a read fails.
     demandReadable(path, EXAMINED_BYTES);
-    return databaseOf(path, ifSalvaged, true);
+    return databaseOf(path, ifSalvaged, createdAt, true);
   }
 }

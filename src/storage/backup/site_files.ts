@@ -14,6 +14,8 @@ export const MANIFEST = "manifest.json";
 
 const FORMAT = 1;
 
+export class NewerManifest extends Error {}
+
 export interface SiteFile {
   /**
    * `configuration` for the main file, `include` for another that was read with it, `edits` for the
@@ -109,7 +111,7 @@ function readManifest(path: string): SiteManifest {
     throw new Error(`${path} is not JSON in UTF-8: ${errorText(error)}`, { cause: error });
   }
   if (hasFormat(read) && read.format > FORMAT) {
-    throw new Error(`${path} has format ${read.format}, which needs a newer saguin`);
+    throw new NewerManifest(`${path} has format ${read.format}, which needs a newer saguin`);
   }
   if (!isManifest(read)) throw new Error(`${path} is damaged: a value is missing or garbled`);
   return read;
