@@ -4,7 +4,24 @@ import { closeDialog } from "./dialogs.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
 import { ask, change, type Feed, feed, readAllAgain, type RouteError, state } from "./state.ts";
 
-export type RuleKeys = Readonly<Record<string, string | undefined>>;
+export type RuleTextKey =
+  | "table"
+  | "topic"
+  | "by"
+  | "value"
+  | "title"
+  | "above"
+  | "below"
+  | "equals"
+  | "not_equals"
+  | "silent_for"
+  | "for"
+  | "keep_firing_for"
+  | "repeat_interval";
+
+export interface RuleKeys extends Readonly<Partial<Record<RuleTextKey, string>>> {
+  readonly devices?: readonly string[];
+}
 
 export interface SavedRule {
   readonly name: string;
@@ -199,8 +216,7 @@ interface EditForm extends Submission {
  * Opens a dialog that makes one change. After a refusal it stays open as it is.
  * @param form is called at every redraw
  */
-export function showEditForm(title: string, form: () => EditForm): void {
-  const saving = new Saving();
+export function showEditForm(title: string, form: () => EditForm, saving = new Saving()): void {
   const dialog = (): Content => {
     const { edit, done, fields, summary, isIncomplete, beside, below } = form();
     const removal = REMOVALS[edit.change];

@@ -14,7 +14,6 @@ import {
   howToGetSave,
   maySave,
   type RuleKeys,
-  savedFeed,
   type SavedRule,
   showEditForm,
   textField,
@@ -25,6 +24,7 @@ import type { OpenTable, SelectedTable } from "../open_table.ts";
 import { hasNoRow } from "../plot/before_rows.ts";
 import { state } from "../state.ts";
 import { alertReceivers } from "./alert_receivers.ts";
+import { DeviceTicks } from "./device_ticks.ts";
 import { conditionsFor, firstDraft, type Plotted } from "./rule_choices.ts";
 import {
   alertTopic,
@@ -40,40 +40,10 @@ import {
   TITLE,
   unlessEmpty,
 } from "./rule_form.ts";
+import { unusedName } from "./rule_name.ts";
 import { fieldsFor, firstRowNote, previewFeed, previewSection } from "./rule_preview.ts";
 import { missingChoice, type RuleCondition, ruleSentence } from "./rule_sentence.ts";
-
-/** A rule's name may have 64 characters. This leaves room for a number. */
-const LONGEST_NAME = 50;
-
-function unusedName(subject: string, condition: RuleCondition): string {
-  const saved = savedFeed().body?.rules.map(({ name }) => name) ?? [];
-  const taken = new Set([...state.me.alert_rules?.names ?? [], ...saved]);
-  const stem = `${subject} ${condition.replace("_for", "")}`.normalize("NFD").replace(/\p{M}/gu, "")
-    .replace(/[^\w-]+/g, "_").slice(-LONGEST_NAME).replace(/^[_-]+/, "");
-  let name = stem;
-  for (let i = 2; taken.has(name); i++) name = `${stem}_${i}`;
-  return name;
-}
-
-/**
- * Returns the column that a rule on silence watches. The device's own time tells a new report from
- * an old one that a gateway sends again. Without it, the rule counts every message, and not those with
- * the plotted value, since many devices send a value only when it changes.
- */
-function timeColumn({ columns }: SelectedTable): string | undefined {
-  return columns.find(({ type }) => type === "TIMESTAMP")?.name;
-}
-
-/** Says why a rule on silence would raise or resolve alerts falsely, if it would. */
-function whyNoSilence(source: SelectedTable): string | undefined {
-  const { single, columns, filters, selection: { topic } } = source;
-  if (timeColumn(source) !== undefined) return undefined;
-  if (single) return "single values are often sent only when they change";
-  const isZigbee = (topic ? [topic] : filters).some((each) => /zigbee2mqtt/i.test(each)) ||
-    columns.some(({ name }) => name === "linkquality");
-  return isZigbee ? "Zigbee2MQTT repeats the states of dead devices when it starts" : undefined;
-}
+import { SilenceOffer, timeColumn, whyNoSilence } from "./silence_offer.ts";
 
 /** Follows a valid `for`, so that a mistyped period is refused only for the key that has it. */
 function usualKeepFiring(draft: RuleDraft): string {
@@ -114,24 +84,30 @@ function ruleOf(
   };
 }
 
-function yamlValue(text: string): string {
+function yamlValue(text: string | readonly string[]): string {
+  if (typeof text !== "string") return `[${text.map(yamlValue).join(", ")}]`;
   const isPlain = /^(-?\d|[A-Za-z_])[\w./-]*$/.test(text) && text.toLowerCase() !== "null";
   return isPlain ? text : JSON.stringify(text);
 }
 
-/** Returns the lines to paste. A file can have only one key `alerts`, so its rules get one entry. */
-function ruleLines({ name, rule }: SavedRule): string {
-  const column = state.me.alert_rules?.column;
+function ruleLine({ name, rule }: SavedRule): string {
   const written = Object.entries(rule)
     .flatMap(([key, text]) => text === undefined ? [] : `${key}: ${yamlValue(text)}`);
-  const line = `${yamlValue(name)}: {${written.join(", ")}}\n`;
-  if (column !== undefined) return " ".repeat(column - 1) + line;
-  return `${state.me.alert_rules ? "" : "alerts:\n  broker: true\n"}  rules:\n    ${line}`;
+  return `${yamlValue(name)}: {${written.join(", ")}}\n`;
 }
 
-/** A rule selects by topic only, and groups by one column, so it may cover more than the plot. */
-function scopeNote({ items, selection }: SelectedTable, { by, topic }: RuleKeys): Content {
-  const chosen = selection[`${by}.eq`];
+/** Returns the lines to paste. A file can have only one key `alerts`, so its rules get one entry. */
+function ruleLines(...rules: (SavedRule | undefined)[]): string {
+  const column = state.me.alert_rules?.column;
+  const indent = " ".repeat(column === undefined ? 4 : column - 1);
+  const lines = rules.map((rule) => rule ? indent + ruleLine(rule) : "").join("");
+  if (column !== undefined) return lines;
+  return `${state.me.alert_rules ? "" : "alerts:\n  broker: true\n"}  rules:\n${lines}`;
+}
+
+/** A rule groups by one column, so it may cover more than the plot. */
+function scopeNote({ items, selection }: SelectedTable, { by, topic, devices }: RuleKeys): Content {
+  const chosen = devices ? undefined : selection[`${by}.eq`];
   const others = items.filter((item) => item !== by);
   return by !== undefined && h(
     "p",
@@ -140,12 +116,16 @@ function scopeNote({ items, selection }: SelectedTable, { by, topic }: RuleKeys)
       id: "rule-scope",
       class: chosen === undefined ? "about" : "warn",
     },
-    ["The rule applies to every ", code(by), topic ? " on the topic" : " in the table"],
+    [
+      `The rule applies to every ${devices ? "chosen " : ""}`,
+      code(by),
+      topic ? " on the topic" : " in the table",
+    ],
     chosen !== undefined && [", not only to ", code(String(chosen))],
     ". Each gets an alert of its own.",
     others.length > 0 &&
       [" Readings that differ only in ", code(others.join(" or ")), " share an alert."],
-    " To watch one alone, give it a table of its own, as the manual's page “A plant” shows.",
+    !devices && " To watch only some, tick them above.",
   );
 }
 
@@ -196,9 +176,10 @@ function byHand(lines: string): Content {
   );
 }
 
-function showSaved(saved: SavedRule, awaitsRow: boolean): void {
+function showSaved(saved: SavedRule, awaitsRow: boolean, second?: SavedRule): void {
   showDetails(`The alert ${saved.name} is saved`, () => ({
     more: [
+      second && h("p", null, "So is ", code(second.name), ", on the silence of its devices."),
       awaitsRow && firstRowNote(saved.rule),
       h("p", null, "When it fires or is resolved, a message arrives on:"),
       snippet(alertTopic(saved)),
@@ -235,14 +216,17 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     by: source.items[0] ?? "",
   };
   const chosen: Partial<RuleScope> = {};
+  const ticks = new DeviceTicks();
+  const silence = new SilenceOffer(source);
   const form = () => {
     const keepFiring = typedKeepFiring ?? usualKeepFiring(draft);
     const current = (): RuleKeys => ({
       ...ruleOf(source, field, draft, { ...usual, ...chosen }, keepFiring),
+      devices: ticks.listFor(chosen.by ?? usual.by),
       title: unlessEmpty(title),
     });
     const naming = fieldsFor(current(), source, previewFeed(current()));
-    if (naming.length > 0) usual.by = usualBy(source, naming);
+    if (naming.length > 0 && !ticks.listFor(usual.by)) usual.by = usualBy(source, naming);
     const rule = current();
     const preview = previewFeed(rule);
     const subject = subjectOf(rule, source);
@@ -253,7 +237,9 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     const fields = [
       conditionFields(subject, draft, offered, choose, seen),
       scopeFields({ ...usual, ...chosen }, naming, (change) => Object.assign(chosen, change)),
+      ticks.draw(rule, preview, naming),
       previewSection(rule, source, preview),
+      silence.draw(rule),
       textField("title", TITLE, title, (text) => title = text),
       textField("keep_firing_for", KEEP_FIRING, keepFiring, (text) => typedKeepFiring = text),
       textField("name", "Name", typedName ?? name, (text) => typedName = text),
@@ -262,7 +248,8 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     ];
     const summary = ruleSentence(subject, rule, preview);
     const isIncomplete = missingChoice(rule) !== undefined;
-    return { name, rule, fields, summary, isIncomplete, lines: ruleLines({ name, rule }) };
+    const lines = ruleLines({ name, rule }, silence.beside({ name, rule }));
+    return { name, rule, fields, summary, isIncomplete, lines };
   };
   if (!maySave()) {
     return showDetails("Add an alert", () => {
@@ -280,7 +267,12 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     return {
       ...shown,
       edit: { change: "add-rule", name, rule },
-      done: () => showSaved({ name, rule }, hasNoRow(source) && chosen.topic === undefined),
+      done: () =>
+        silence.save(
+          { name, rule },
+          (second) =>
+            showSaved({ name, rule }, hasNoRow(source) && chosen.topic === undefined, second),
+        ),
       ...wouldExpand(lines)
         ? { below: whyNoLines() }
         : { beside: !shown.isIncomplete && copyButton(lines), below: byHand(lines) },

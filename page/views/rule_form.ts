@@ -1,10 +1,17 @@
 // The fields of an alert rule, and the dialog that changes a saved rule.
 import { notify } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
-import { type RuleKeys, type SavedRule, showEditForm, textField } from "../edits.ts";
+import {
+  type RuleKeys,
+  type RuleTextKey,
+  type SavedRule,
+  showEditForm,
+  textField,
+} from "../edits.ts";
 import { isNumeric, singleOf, type TableRow } from "../open_table.ts";
 import { state } from "../state.ts";
 import { type ExampleField, ruleDeviceMenu } from "./device_menu.ts";
+import { DeviceTicks, otherListsNote } from "./device_ticks.ts";
 import { fieldsFor, previewFeed, previewSection } from "./rule_preview.ts";
 import {
   CONDITIONS,
@@ -13,6 +20,7 @@ import {
   type RuleCondition,
   ruleSentence,
 } from "./rule_sentence.ts";
+import { SilenceOffer } from "./silence_offer.ts";
 import { offeredValues } from "./state_values.ts";
 
 export const ON_NUMBERS: readonly RuleCondition[] = ["above", "below", "equals"];
@@ -183,11 +191,17 @@ export function changeRule({ name, rule: was }: SavedRule, table: TableRow | und
     title: TITLE,
     keep_firing_for: KEEP_FIRING,
     repeat_interval: "Remind every",
-  }).map(([key, label]) => ({ key, label, text: was[key] ?? "" }));
+  }).map(([key, label]) => {
+    const text = was[key as RuleTextKey] ?? "";
+    return { key, label, text, hadLines: hasLines(text) };
+  });
+  const ticks = new DeviceTicks(was);
+  const silence = new SilenceOffer(table);
   showEditForm(`Change the alert ${name}`, () => {
     const rule = {
       ...was,
       ...scopeKeys(scope),
+      devices: ticks.listFor(scope.by),
       value: columnFor(draft, was.value, table),
       [first]: undefined,
       ...conditionKeys(draft),
@@ -208,21 +222,29 @@ export function changeRule({ name, rule: was }: SavedRule, table: TableRow | und
           fieldsFor(rule, table, preview),
           (change) => Object.assign(scope, change),
         ),
+        ticks.draw(rule, preview, fieldsFor(rule, table, preview)),
+        otherListsNote({ name, rule: was }, rule),
         previewSection(rule, table, preview),
+        silence.draw(rule),
         others.map((each) =>
           textField(
             each.key,
             each.label,
             each.text,
             (to) => each.text = to,
-            hasLines(was[each.key]) ? "textarea" : "input",
+            each.hadLines ? "textarea" : "input",
           )
         ),
       ],
       summary: ruleSentence(subject, rule, preview),
       isIncomplete: missingChoice(rule) !== undefined,
       edit: { change: "replace-rule", name, rule, was },
-      done: () => notify(`The alert ${name} is changed.`),
+      done: () =>
+        silence.save(
+          { name, rule },
+          (second) =>
+            notify(`The alert ${name} is changed${second ? `, and ${second.name} is saved` : ""}.`),
+        ),
     };
   });
 }

@@ -23,13 +23,13 @@ export interface PreviewFeed extends Feed<RulePreview> {
 
 /** A limit that is still being typed is left out, so that the devices stay in view. */
 export function previewRoute(rule: RuleKeys, options = {}): string {
-  const { table, topic, by, value } = rule;
+  const { table, topic, by, devices, value } = rule;
   const [above, below] = [rule.above, rule.below].map((text = "") =>
     /\d/.test(text) ? text : undefined
   );
   const [equals, not_equals] = [rule.equals, rule.not_equals].map((text) => text || undefined);
   const silent_for = /\D/.test(rule.silent_for ?? "") ? rule.silent_for : undefined;
-  const keys = { topic, by, value, above, below, equals, not_equals, silent_for };
+  const keys = { topic, by, devices, value, above, below, equals, not_equals, silent_for };
   return withQuery(`${routeOf(table!)}/alert-preview`, { ...keys, ...options });
 }
 
@@ -114,7 +114,7 @@ function deviceLine(rule: RuleKeys, device: PreviewDevice): Content {
       null,
       rule.silent_for === undefined && (shown === "" ? "empty" : `${shown ?? "–"}`),
     ),
-    h("span.quiet", null, ago(received_at)),
+    h("span.quiet", null, received_at ? ago(received_at) : "never heard"),
     dismissed
       ? badge("dismissed")
       : meets !== null && (meets ? badge("would fire", "bad") : badge("well", "good")),
@@ -124,6 +124,7 @@ function deviceLine(rule: RuleKeys, device: PreviewDevice): Content {
 function deviceList(rule: RuleKeys, body: RulePreview): Content {
   const { devices, total, meeting, complete } = body;
   const isJudged = devices.some(({ meets }) => meets !== null);
+  const only = rule.devices?.length === 1 ? rule.devices[0] : undefined;
   const hasPlot = total > 0 && (rule.above ?? rule.below) !== undefined;
   return [
     h(
@@ -145,7 +146,14 @@ function deviceList(rule: RuleKeys, body: RulePreview): Content {
     !complete && h("p.about", null, "The preview reads only the newest rows."),
     hasPlot &&
     limitPlot(
-      { table: rule.table, topic: rule.topic, by: rule.by, field: rule.value! },
+      {
+        table: rule.table,
+        topic: rule.topic,
+        by: rule.by,
+        is: only,
+        line: rule.devices,
+        field: rule.value!,
+      },
       limitsOf(rule),
     ),
   ];

@@ -138,10 +138,11 @@ function problemsOf(rule: string): Content {
 function activityOf({ name, rule }: SavedRule): Content {
   const status = alertsStatusFeed().body?.rules.find((each) => each.name === name);
   if (!status || status.devices === null) return h("p.quiet", null, "Counting its devices…");
-  const { devices, firing, last_reading: last, is_received } = status;
+  const { devices, firing, last_reading: last, is_received, listed } = status;
   // A state is often sent only when it changes.
-  const isStale = last !== null && (rule.equals ?? rule.not_equals) === undefined &&
-    state.me.now_ms - Date.parse(last) > STALE_MS;
+  const isStale = (last: string | null) =>
+    last === null || (rule.equals ?? rule.not_equals) === undefined &&
+      state.me.now_ms - Date.parse(last) > STALE_MS;
   return h(
     "p.activity",
     null,
@@ -149,8 +150,16 @@ function activityOf({ name, rule }: SavedRule): Content {
     badge(`${exact(firing)} firing`, firing > 0 && "bad"),
     h(
       "span.badge",
-      { class: (isStale || !last) && "warn" },
+      { class: isStale(last) && "warn" },
       last ? ["last reading ", ago(last)] : "no reading yet",
+    ),
+    listed?.map(({ by, last_reading: last }) =>
+      h(
+        "span.badge.heard",
+        { class: isStale(last) && "warn" },
+        h("bdi", null, by),
+        last ? [" heard ", ago(last)] : " not heard yet",
+      )
     ),
     !is_received && badge("nobody receives it", "warn"),
   );

@@ -1333,7 +1333,9 @@ paths:
       description: >-
         The parameters are the keys of the rule, such as topic, by, value and above. The condition may be left out.
         With last_messages=true, a rule on a value whose topics have no row yet is applied to their last messages, if the caller may see those.
-      parameters: [{$ref: "#/components/parameters/path_table"}]
+      parameters:
+        - {$ref: "#/components/parameters/path_table"}
+        - {name: devices, in: query, description: Repeat it for each listed device., schema: {type: array, items: {type: string}}}
       responses:
         "200":
           description: The answer.
@@ -1352,13 +1354,18 @@ paths:
                         topic: {type: string}
                         by: {type: string}
                         value: {}
-                        received_at: {type: string}
+                        received_at: {type: [string, "null"], description: It is null only for a listed device that was never heard.}
                         meets: {type: [boolean, "null"]}
                         dismissed: {type: boolean}
                   total: {type: integer}
                   meeting: {type: integer}
                   has_rows: {type: boolean, description: Whether the table has rows of the rule's topics.}
                   complete: {type: boolean, description: It is false if the saved rule would read further rows.}
+                  choices:
+                    type: array
+                    description: With by, up to 100 of its values, listed or not, beginning with those that have the most readings.
+                    items: {type: object, properties: {by: {type: string}, value: {}, received_at: {type: string}}}
+                  unheard: {type: array, items: {type: string}, description: The listed devices of which no reading was found.}
                   values: {type: array, items: {type: string}, description: Up to 12 values of the newest readings.}
                   fields: {$ref: "#/components/schemas/DeviceFields"}
                   took_ms: {type: number}
@@ -2809,6 +2816,10 @@ components:
                     devices: {type: [integer, "null"], description: It is null until the rule has read its table.}
                     firing: {type: integer}
                     last_reading: {type: [string, "null"]}
+                    listed:
+                      type: array
+                      description: The devices that the rule lists, once it has read its table.
+                      items: {type: object, properties: {by: {type: string}, last_reading: {type: [string, "null"]}}}
                     is_received: {type: boolean}
               receivers:
                 type: array
@@ -2846,7 +2857,11 @@ components:
                     rollups: {type: array, items: {type: object, properties: {table: {type: string}, retention_period: {type: string}}}}
               rules:
                 type: array
-                items: {type: object, properties: {name: {type: string}, rule: {type: object, additionalProperties: {type: string}}}}
+                items:
+                  type: object
+                  properties:
+                    name: {type: string}
+                    rule: {type: object, properties: {devices: {type: array, items: {type: string}}}, additionalProperties: {type: string}}
               removed_at_restart:
                 type: array
                 items: {type: string}
@@ -2898,6 +2913,7 @@ components:
         properties:
           name: {type: string}
           examples: {type: array, items: {type: string}}
+          values: {type: array, items: {type: string}, description: "In a suggestion, up to 100 of its values in full."}
           distinct: {type: integer}
           present: {type: integer, description: The number of rows with the field.}
           missing: {type: integer}

@@ -1,7 +1,7 @@
 /** What each kind of condition compares, says and stores. */
-import { numberMeant } from "../config/checks/alerts.ts";
 import { columnName } from "../config/ingest/names.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
+import { numberMeant } from "../config/values/reading.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { withFewDecimals } from "../platform/text/digits.ts";
 import { quoted, visible } from "../platform/text/visible.ts";
@@ -117,9 +117,10 @@ export function subjectsOf({ table, by, value, written, condition }: AlertRule):
 
 /** Returns a text, which is stored, that changes if the last readings must be judged again. */
 export function signatureOf(rule: AlertRule): string {
-  const { topic, value, condition, hasSparkplug } = rule;
+  const { topic, value, condition, hasSparkplug, devices } = rule;
   // Releases up to 0.4.0 judged each topic of a Sparkplug sender apart.
   const common = [subjectsOf(rule)[0], topic, value, ...hasSparkplug ? ["by sender"] : []];
+  if (devices !== undefined) common.push(JSON.stringify(devices.toSorted()));
   switch (condition.kind) {
     case "silence":
       return JSON.stringify([...common, null, null, null]);

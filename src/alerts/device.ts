@@ -25,6 +25,8 @@ interface DeviceState extends DeviceName, DeviceClock {
   isDead?: SenderState["isDead"];
   /** The birth's value, while `holds` comes from the history that has followed that birth. */
   returnsTo?: ReadingValue;
+  /** True for a listed device of which a rule on silence has had no reading yet. */
+  isExpected?: boolean;
   holds: boolean;
   /** The origin time of the reading that last changed `holds`, if the table has origin times. */
   changedAtOrigin?: number;
@@ -49,7 +51,7 @@ interface DevicePeriods {
   announcedAt: number;
 }
 
-/** What storage keeps of a device that is not simply well, or whose silence is watched. */
+/** What storage keeps of a device that is not simply well, that is listed, or whose silence is watched. */
 export interface DeviceNote extends DeviceState {
   readonly rule: string;
   /** The first of the watch's `subjects`, and the others. */

@@ -15,6 +15,7 @@ import { RowValues, valueAt } from "../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import type { Document } from "../storage/tables/document.ts";
 import { comparable, meets, type ReadingValue } from "./conditions.ts";
+import { watchesDevice } from "./listed_devices.ts";
 import { type WatchedTopic, watchedTopic } from "./watched_topic.ts";
 
 export interface DeviceName {
@@ -81,20 +82,22 @@ export class WatchedRow {
     const value = this.#valueFor(rule, watched);
     const by = rule.by && this.#cell(rule.by);
     if (value === null || by === null) return undefined;
+    // A query shows true and false as 1 and 0 in a column of numbers.
+    const cell = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
+    const name = cell?.toString().toWellFormed();
+    if (!watchesDevice(rule, name)) return undefined;
     const given = rule.time.source && this.#cell(rule.time);
     const isValid = typeof given === "number" && given >= FIRST_VALID_TIME &&
       given <= receivedAt + MOST_AHEAD_MS;
     const dated = isValid ? given : undefined;
     const time = Math.min(dated ?? receivedAt, receivedAt);
-    // A query shows true and false as 1 and 0 in a column of numbers.
-    const name = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
     const marks = rule.hasSparkplug && rule.value ? this.#marksOf(rule.value) : undefined;
     const isBirth = kind === "BIRTH" && !marks?.isHistorical;
     const role = isWill || kind === "DEATH" ? "will" : isBirth ? "birth" : undefined;
     const session = role && kind && this.#session(isBirth, value);
     return {
       topic,
-      by: name?.toString().toWellFormed(),
+      by: name,
       value,
       time,
       dated,

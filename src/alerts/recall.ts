@@ -2,6 +2,7 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { meets } from "./conditions.ts";
 import type { WatchedDevice } from "./device.ts";
+import { watchesDevice } from "./listed_devices.ts";
 import { afterStart, isOlder, type ReadingOrder } from "./order.ts";
 import { looksStored, replayed, type ReplayedRows } from "./replay.ts";
 import { advanceClock, isUnset } from "./reset_clock.ts";
@@ -17,9 +18,13 @@ interface RecallingRule {
   readonly judging: boolean;
 }
 
-/** Ends the alerts on topics that the rule no longer uses, or that an earlier release has used. */
+/** Ends the alerts of devices and topics that the rule no longer has, or that an earlier release had. */
 export function endStrays({ rule, watch }: RecallingRule): void {
   for (const device of watch.devices.values()) {
+    if (!watchesDevice(rule, device.by) || device.isExpected && rule.devices === undefined) {
+      watch.end(device, "the rule does not list it");
+      continue;
+    }
     const { topic } = watchedTopic(rule, device.topic) ?? {};
     if (topic === device.topic) continue;
     const name = { topic: topic!, by: device.by };

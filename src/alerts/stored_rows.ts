@@ -13,6 +13,7 @@ import {
 } from "../storage/contract/ingest.ts";
 import { crc32c } from "../storage/hashes/crc32c.ts";
 import { meets } from "./conditions.ts";
+import { watchesDevice } from "./listed_devices.ts";
 import { deviceKey, type DeviceReading, type RowFacts, WatchedRow } from "./readings.ts";
 import { looksStored } from "./replay.ts";
 import { watchedTopic } from "./watched_topic.ts";
@@ -35,6 +36,8 @@ export interface StoredReading extends DeviceReading {
   readonly checksum?: number;
   /** That of the sender's last birth. */
   readonly birthId?: string;
+  /** How many readings of the device the search has found. */
+  readonly count?: number;
   /** For a rule on a value, all that the search has found of the device, last arrival first. */
   readonly rows?: readonly DeviceReading[];
 }
@@ -67,7 +70,7 @@ export async function storedDevices(
     for (const [, time, name, cell] of rows) {
       const topic = name as string;
       if (isKey) keepNewer(found, storedRow(topic, time, null, `${cell}`).readingFor(naming));
-      else if (cell !== null) {
+      else if (cell !== null && watchesDevice(rule, cell?.toString())) {
         const own = watchedTopic(rule, topic)?.topic;
         if (own) keepNewer(found, { topic: own, by: cell?.toString(), time, receivedAt: time });
       }
@@ -120,6 +123,7 @@ export async function lastReadings(
     );
     const diedAt = wills?.diedAt(topic);
     const seen = rules.map((): FoundReading[] => []);
+    const ofListed = rules.map(() => new Map<string, DeviceReading[]>());
     let before: IngestPlace | undefined;
     let read = 0;
     let limit = PAGE_ROWS.first;
@@ -138,6 +142,7 @@ export async function lastReadings(
           const reading = row.readingFor(rules[i]);
           if (reading === undefined || isSilence(i) && reading.role === "will") continue;
           seen[i].push({ ...reading, id, checksum });
+          if (rules[i].devices) ofListed[i].getOrInsert(reading.by!, []).push(reading);
         }
       }
       before = page.next;
@@ -147,11 +152,11 @@ export async function lastReadings(
       read += limit;
       limit = Math.min(PAGE_ROWS.growth * limit, PAGE_ROWS.most);
       // No reading is dated after its receipt, so older rows cannot have a later one.
-      const isFound = (i: number) =>
-        seen[i].some(({ time, isHistorical, role, birthId }) => {
+      const isFound = (i: number, readings: readonly DeviceReading[] = seen[i]) =>
+        readings.some(({ time, isHistorical, role, birthId }) => {
           if (isSilence(i) || role === "will") return true;
           // The last births may be repeats of one that came before the last data.
-          if (birthId !== undefined) return birthId !== seen[i][0].birthId;
+          if (birthId !== undefined) return birthId !== readings[0].birthId;
           return !isHistorical && time >= before!.receivedAt;
         });
       const isInUpload = (i: number) => !isFound(i) && looksStored(seen[i]);
@@ -162,8 +167,10 @@ export async function lastReadings(
           !seen[i].some((each) => each.by === by && !each.isHistorical)
         );
       const goesFurther = (i: number) => spare > 0 && (isInUpload(i) || isAfterBirth(i));
+      const hasAllListed = (i: number) =>
+        rules[i].devices?.every((name) => isFound(i, ofListed[i].get(name) ?? []));
       // With `by`, any row of the topic may be the last one of another device.
-      const mayFindMore = (i: number) => rules[i].by !== undefined || !isFound(i);
+      const mayFindMore = (i: number) => rules[i].by ? !hasAllListed(i) : !isFound(i);
       open = open.filter((i) => read < usualRows(i) ? mayFindMore(i) : goesFurther(i));
     }
     for (const [i, ofTopic] of seen.entries()) {
@@ -179,7 +186,12 @@ export async function lastReadings(
     for (const [key, rows] of ofRule) {
       rows.sort((a, b) => b.id - a.id);
       const birthId = rows.find(({ role }) => role === "birth")?.birthId;
-      found[i].set(key, { ...rows[0], birthId, rows: isSilence(i) ? undefined : rows });
+      found[i].set(key, {
+        ...rows[0],
+        birthId,
+        count: rows.length,
+        rows: isSilence(i) ? undefined : rows,
+      });
     }
   }
   return found;

@@ -3,6 +3,7 @@ import { memory } from "../platform/memory/account.ts";
 import { isAlert } from "../topics/filter.ts";
 import { meets, type ReadingValue, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
+import { endExpected, expectListed } from "./listed_devices.ts";
 import { deviceText } from "./messages.ts";
 import {
   afterReading,
@@ -82,9 +83,10 @@ export class TableRule {
 
   /** False if the notes have all that the rule needs after a start. */
   get needsRows(): boolean {
-    const { time, byOrigin, hasSparkplug, repeatIntervalMs } = this.rule;
+    const { time, byOrigin, hasSparkplug, repeatIntervalMs, devices } = this.rule;
     return this.judging || !this.matched || this.isSilence || time.source !== undefined ||
-      byOrigin || hasSparkplug || Boolean(repeatIntervalMs) && this.watch.active > 0;
+      byOrigin || hasSparkplug || devices !== undefined ||
+      Boolean(repeatIntervalMs) && this.watch.active > 0;
   }
 
   take(row: WatchedRow, from: Provenance, isLateWill = false, clientId?: string): void {
@@ -98,7 +100,8 @@ export class TableRule {
     const known = watch.find(reading);
     const isWill = reading.role === "will" || isLateWill;
     if (this.isSilence && isWill) return this.#takeWill(known, reading);
-    const device = known ?? this.#admit(reading);
+    const isFirst = known === undefined || known.isExpected;
+    const device = this.#deviceOf(reading, known);
     this.matched = true;
     if (device === undefined) return;
     if (isSuperseded(device, reading)) return this.#passOver(device, reading);
@@ -115,13 +118,13 @@ export class TableRule {
     device.clientId = clientId;
     this.#takeSignOfLife(device, reading, from, rule.condition.ms);
     // A start may not find a rare value among the rows, and does not look for the last birth.
-    const isNew = known === undefined && rule.value || device.birthId !== birthId;
+    const isNew = isFirst && rule.value || device.birthId !== birthId;
     if (isNew && device.heard) watch.note(device, undefined, "open");
   }
 
   /** A Will is no sign of life, but whatever follows it is one. */
   #takeWill(device: WatchedDevice | undefined, reading: DeviceReading): void {
-    if (device === undefined) return;
+    if (device === undefined || device.isExpected) return;
     Object.assign(device, { time: 0, dated: undefined });
     this.#passOver(device, reading);
   }
@@ -302,23 +305,31 @@ export class TableRule {
     for (const reading of readings.values()) {
       if (isAlert(reading.topic)) continue;
       this.matched = true;
-      const device = watch.find(reading) ?? this.#admit(reading);
+      const device = this.#deviceOf(reading, watch.find(reading));
       if (device === undefined) continue;
       const order = recallDevice(this, device, reading, this.deps.time);
       if (order !== undefined) this.#follow(device, { order });
       if (this.judging && !device.heard && isDismissed(device)) watch.end(device, "", true);
     }
     for (const [key, device] of watch.devices) {
+      if (device.isExpected) continue;
       this.matched = true;
       // The broker may have stopped within the history of an outage.
       if (device.returnsTo !== undefined) this.#returnLater(device, device.returnsTo);
       if (device.dismissed) {
-        if (!readings.has(key)) watch.end(device, "");
+        // A listed device that is forgotten would be expected again.
+        if (!readings.has(key) && rule.devices === undefined) watch.end(device, "");
       } else if (this.judging && !this.isSilence && device.value !== undefined) {
         const holds = meets(rule, device.value);
         if (holds !== device.holds) watch.judge(device, holds);
       }
     }
+    expectListed(rule, watch);
+  }
+
+  #deviceOf(reading: DeviceReading, known: WatchedDevice | undefined): WatchedDevice | undefined {
+    if (known === undefined || known.isExpected) endExpected(this.rule, this.watch, reading);
+    return known ?? this.#admit(reading);
   }
 
   #admit(reading: DeviceReading): WatchedDevice | undefined {
@@ -368,6 +379,7 @@ function termsOf(rule: AlertRule): WatchTerms {
   return {
     ...rule,
     subjects: subjectsOf(rule),
+    notesAll: rule.devices !== undefined,
     silentForMs: rule.condition.kind === "silence" ? rule.condition.ms : undefined,
     sentence: (device, firing) => sentenceOf(rule, deviceText(device), device.value, firing),
   };

@@ -14,6 +14,7 @@ import { isAlert } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
 import { signatureOf, subjectsOf } from "./conditions.ts";
 import { erasedTest } from "./erased.ts";
+import { expectListed } from "./listed_devices.ts";
 import { type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
@@ -238,6 +239,7 @@ export class TableRules {
         for (const device of watch.devices.values()) {
           if (isErased(device)) watch.end(device, "its history was deleted");
         }
+        expectListed(rule, watch);
       }
       // A full disk must not fail a deletion, which is the way to make room.
       await this.deps.journal.stored();

@@ -57,6 +57,8 @@ export interface WatchTerms {
   readonly keepFiringForMs?: number;
   readonly silentForMs?: number;
   readonly outageGraceMs?: number;
+  /** True if storage is to keep when each device was last heard, which outlasts its rows. */
+  readonly notesAll?: boolean;
   sentence(device: WatchedDevice, firing: boolean): string;
 }
 
@@ -116,6 +118,9 @@ export class RuleWatch {
     this.#dueAt = 0;
     const periods = ["forMs", "keepFiringForMs", "silentForMs"] as const;
     if (periods.some((key) => terms[key] !== before[key])) this.flappedAt = -Infinity;
+    if (before.notesAll && !terms.notesAll) {
+      for (const device of this.devices.values()) this.note(device);
+    }
     if (`${terms.subjects}` === `${before.subjects}`) return;
     for (const device of this.#noted()) this.note(device);
   }
@@ -166,7 +171,7 @@ export class RuleWatch {
     if (periods?.heardAt === undefined && state.receivedAt) {
       this.heardBefore(device, state.receivedAt);
     }
-    if (subject !== this.terms.subjects[0]) this.note(device);
+    if (subject !== this.terms.subjects[0] || !this.#needsNote(device)) this.note(device);
     if (device === this.#others) return;
     this.#outage.restore(device);
     if (device.announced !== undefined) this.#announced.add(device);
@@ -424,7 +429,8 @@ export class RuleWatch {
   }
 
   #needsNote(device: WatchedDevice): boolean {
-    const isNeededIfWell = this.terms.silentForMs !== undefined || knowsMoreThanRows(device);
+    const { silentForMs, notesAll = false } = this.terms;
+    const isNeededIfWell = silentForMs !== undefined || notesAll || knowsMoreThanRows(device);
     return !isWell(device) || isNeededIfWell && this.find(device) === device;
   }
 

@@ -14,8 +14,11 @@ const INGEST = `routes:
 - {filter: spBv1.0/#, table: edge, payload: sparkplug, columns: {v: {type: REAL, from: metrics.T}}}`;
 
 const start = () => InProcessServer.start({ ingest: INGEST, editsFile: "edits.yaml" });
-const routeOf = ({ table, ...keys }) =>
-  `ingest/${table}/alert-preview?${new URLSearchParams(keys)}`;
+const routeOf = ({ table, devices = [], ...keys }) =>
+  `ingest/${table}/alert-preview?${new URLSearchParams([
+    ...Object.entries(keys),
+    ...devices.map((by) => ["devices", by]),
+  ])}`;
 const edit = async (server, change) =>
   assert.equal(await server.status("POST", "/v1/operations/edits", change), 200);
 const named = (all) => all.map(({ topic, by, value }) => JSON.stringify([topic, by, value])).sort();
@@ -34,6 +37,7 @@ async function compared(server: InProcessServer, rule) {
   await edit(server, { change: "remove-rule", name: "r" });
   assert.deepEqual(named(alerts), named(preview.devices.filter(({ meets }) => meets)));
   assert.deepEqual([devices, preview.complete], [preview.total, true]);
+  assert.ok(preview.devices.every(({ by }) => rule.devices?.map(String).includes(by) ?? true));
   return preview;
 }
 
@@ -51,7 +55,10 @@ const MESSAGES = fc.array(
 const RULES = fc.record({
   table: oneOf("dated", "keys"),
   level: oneOf("+", "+", "a"),
-  naming: oneOf({}, { by: "id" }),
+  naming: oneOf({}, { by: "id" }, { by: "id", devices: ["x", 7] }, {
+    by: "id",
+    devices: ["y", "007"],
+  }),
   condition: oneOf(
     { value: "v", above: "50" },
     { value: "v", above: "60", below: "2" },

@@ -31,6 +31,14 @@ Deno.test("a wrong rule is named with its line", () => {
     ["r: {table: typed, below: 1}", /has no value/],
     ["r: {table: typed, topic: b/x, silent_for: 1h}", /matches no topic of table typed/],
     ["r: {table: typed, topic: a/#/x, silent_for: 1h}", /is no topic filter/],
+    ["r: {table: bare, devices: [42], silent_for: 1h}", /devices "42" needs by/],
+    ["r: {table: bare, by: id, devices: [], silent_for: 1h}", /is empty; list a device/],
+    ["r: {table: bare, by: [id, model], devices: [42], silent_for: 1h}", /by is a list/],
+    ["r: {table: typed, by: v, devices: [1, x], silent_for: 1h}", /REAL column v cannot hold/],
+    [
+      `r: {table: bare, by: id, devices: [${[...Array(101).keys()]}], silent_for: 1h}`,
+      /lists more than 100/,
+    ],
     ["broker: {table: typed, silent_for: 1h}", /the broker's own alerts/],
     ["a/b: {table: typed, silent_for: 1h}", /is no rule name/],
   ] as const;

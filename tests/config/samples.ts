@@ -176,6 +176,7 @@ function completeRule(root: Tree, rule: Tree, tested: string): void {
   root.set("ingest", '{routes: [{filter: "sample/#", table: sample}]}');
   if (tested === "value") return void rule.set("silent_for", "1s");
   rule.set("value", "sample");
+  if (tested === "devices") rule.set("by", "id");
   if (["above", "below", "equals", "not_equals", "silent_for"].some((name) => rule.has(name))) {
     return;
   }

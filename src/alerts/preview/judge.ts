@@ -2,7 +2,7 @@
 import type { AlertRule } from "../../config/resolve/alerts.ts";
 import type { TableWills } from "../../ingest/facts/known_wills.ts";
 import { filterOfSender } from "../../ingest/facts/sender_filter.ts";
-import type { DeviceName, DeviceReading } from "../readings.ts";
+import { deviceKey, type DeviceName, type DeviceReading } from "../readings.ts";
 import type { RunningTime } from "../running_time.ts";
 import { lastReadings, type RowReader, storedDevices, storedTopics } from "../stored_rows.ts";
 import { TableRule } from "../table_rule.ts";
@@ -46,6 +46,8 @@ export async function judgeDraft(
   // A rule without a value also finds its devices by a scan. With `by`, that may read all their rows.
   const isLarge = reader.unfinished.size > 0 || watched.length > MOST_TOPICS;
   const lacksScan = !rule.value && rule.by !== undefined && isLarge;
+  const hasAllListed = rule.devices !== undefined &&
+    found.size === rule.devices.length * wanted.size;
   const others = rule.value || lacksScan ? [] : await storedDevices(reader, rule);
 
   const draft = new TableRule(rule, { ...WITHOUT_EFFECT, time });
@@ -54,9 +56,11 @@ export async function judgeDraft(
   draft.watch.tick();
   return {
     devices: [...draft.watch.devices.values()],
+    /** Says how many readings of a device were found. */
+    countOf: (device: DeviceName) => found.get(deviceKey(device))?.count ?? 1,
     /** Those that the rule sees, beginning with the one that has the newest row. */
     topics: watched.map(({ topic }) => topic),
-    isComplete: !reader.isCut && !lacksScan &&
+    isComplete: !reader.isCut && (!lacksScan || hasAllListed) &&
       watched.length <= MOST_TOPICS && draft.crowdedAt === -Infinity,
   };
 }

@@ -1,9 +1,10 @@
 /** Checks that each alert rule has one condition, on a table and columns that exist. */
 import { filterFault, intersects } from "../../topics/filter.ts";
 import { columnsOf, type IngestTable } from "../ingest/table.ts";
-import { type RoutedTables, routedTables, ruleColumn } from "../resolve/alerts.ts";
+import { deviceNameIn, type RoutedTables, routedTables, ruleColumn } from "../resolve/alerts.ts";
 import { type Block, rulesIn, type Settings } from "../settings.ts";
-import { list, NUMBER } from "../values/reading.ts";
+import { MOST_LISTED_DEVICES } from "../table/alerts.ts";
+import { list, numberMeant } from "../values/reading.ts";
 import type { Findings } from "../yaml/finding.ts";
 
 /** The name under which the broker's own problems are published. */
@@ -20,7 +21,7 @@ export function checkAlerts(settings: Settings, findings: Findings): void {
 }
 
 export function checkRule(rule: Block, tables: RoutedTables, findings: Findings): void {
-  const faults = [...nameFaults(rule.name), ...conditionFaults(rule)];
+  const faults = [...nameFaults(rule.name), ...conditionFaults(rule), ...listFaults(rule)];
   for (const [key, says] of [...faults, ...tableFaults(rule, tables)]) {
     const setting = rule.settings.get(key);
     findings.add(rule.placeOf(key), setting?.path ?? rule.path, says, setting?.text);
@@ -52,6 +53,18 @@ function* conditionFaults(rule: Block): Iterable<RuleFault> {
   } else if (!has("value")) yield ["", `has no value; write the column that ${first} is about`];
 }
 
+function* listFaults(rule: Block): Iterable<RuleFault> {
+  if (!rule.settings.has("devices")) return;
+  const { length } = rule.texts("devices");
+  if (length === 0) {
+    yield ["devices", "is empty; list a device, or remove the key to watch all"];
+  } else if (length > MOST_LISTED_DEVICES) {
+    yield ["devices", `lists more than ${MOST_LISTED_DEVICES}; write a further rule for the rest`];
+  } else if (!rule.settings.has("by") && !rule.blamed) {
+    yield ["devices", "needs by; write the column that has these names, or choose by topic"];
+  }
+}
+
 /** Returns what is wrong with `rule`, given the configured tables. */
 export function* tableFaults(rule: Block, tables: RoutedTables): Iterable<RuleFault> {
   const name = rule.text("table");
@@ -81,6 +94,13 @@ function* columnFaults(rule: Block, table: IngestTable): Iterable<RuleFault> {
     const remedy = names.length === 0 ? "a key of the payloads" : `${list(names)}, or add it`;
     yield [key, `is no column of table ${table.name}; write ${remedy}`];
   }
+  const by = ruleColumn(table, rule.text("by") ?? "");
+  if (rule.texts("devices").some((text) => deviceNameIn(by, text) === undefined)) {
+    yield [
+      "devices",
+      `has a name that the ${by!.type} column ${by!.name} cannot hold; write numbers`,
+    ];
+  }
   const { name, type } = ruleColumn(table, rule.text("value") ?? "") ?? {};
   if (type === "TEXT") {
     for (const key of ["above", "below"].filter((each) => rule.settings.has(each))) {
@@ -93,10 +113,4 @@ function* columnFaults(rule: Block, table: IngestTable): Iterable<RuleFault> {
       yield [key, `is no value of the ${type} column ${name}; write a number, true or false`];
     }
   }
-}
-
-/** Returns the number that a text stands for. As in a column, true is 1 and false is 0. */
-export function numberMeant(text: string): number | undefined {
-  if (NUMBER.test(text)) return Number(text);
-  return /^true$/i.test(text) ? 1 : /^false$/i.test(text) ? 0 : undefined;
 }

@@ -59,9 +59,11 @@ export interface EditsStore {
   save(change: EditsChange, mayDeleteRows: boolean): Promise<void>;
 }
 
-export function writtenKeys({ settings }: Block): Record<string, string> {
+export function writtenKeys({ settings }: Block): SavedKeys {
   return Object.fromEntries(
-    settings.entries().filter(([, { written }]) => written).map(([key, { text }]) => [key, text]),
+    settings.entries().filter(([, { written }]) => written).map((
+      [name, { key, text, value }],
+    ) => [name, key.kind.of === "texts" ? value : text]),
   );
 }
 

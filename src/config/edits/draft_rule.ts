@@ -8,12 +8,21 @@ import type { MapEntry } from "../yaml/document.ts";
 import { Findings } from "../yaml/finding.ts";
 
 export function draftRule(
-  keys: ReadonlyMap<string, string>,
+  keys: ReadonlyMap<string, string | readonly string[]>,
   settings: Settings,
 ): AlertRule | { readonly fault: string } {
   const place = { file: "draft", line: 0, column: 0 };
-  const entries = Array.from(keys, ([key, text]): MapEntry => (
-    { key, place, value: { form: "scalar", place, text, quoted: false, include: false } }
+  const scalar = (
+    text: string,
+  ) => ({ form: "scalar", place, text, quoted: false, include: false } as const);
+  const entries = Array.from(keys, ([key, given]): MapEntry => (
+    {
+      key,
+      place,
+      value: typeof given === "string"
+        ? scalar(given)
+        : { form: "list", place, items: given.map(scalar) },
+    }
   ));
   const rule = new Block("rule", place, "draft");
   const findings = new Findings();

@@ -12,6 +12,7 @@ import {
   typesOf,
 } from "../ingest/table.ts";
 import { type Block, routesByTable, routesIn, type Settings } from "../settings.ts";
+import { numberMeant } from "../values/reading.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { resolveTable } from "./table.ts";
 
@@ -92,6 +93,14 @@ export function ruleColumn(table: IngestTable, word: string): RuleColumn | undef
   return columns.find(({ source }) => "path" in source && isDeepStrictEqual(source.path, path));
 }
 
+/**
+ * Returns the name that a listed device has in its alerts, or undefined if the column cannot hold it.
+ * In a column of numbers, `007` is the device 7. Elsewhere the two differ.
+ */
+export function deviceNameIn(by: RuleColumn | undefined, text: string): string | undefined {
+  return (by?.type ?? "TEXT") === "TEXT" ? text : numberMeant(text)?.toString();
+}
+
 export function resolveAlerts(settings: Settings): AlertsConfiguration | undefined {
   const block = settings.blocks.get("alerts");
   if (block === undefined) return undefined;
@@ -122,6 +131,7 @@ export function resolveRule(
     written,
     value,
     by,
+    devices: fields.devices && [...new Set(fields.devices.map((text) => deviceNameIn(by, text)!))],
     time: ruleColumn(table, timeColumnOf(table))!,
     isSingleValue: value !== undefined && [single?.number, single?.text].includes(value.name),
     ...ofRoutes,

@@ -4,6 +4,9 @@ import { filter, flag, number, optionalBlock, seconds, text } from "./kinds.ts";
 
 const LONGEST_TITLE = 200;
 
+/** The page shows each listed device, and storage has a note of each. */
+export const MOST_LISTED_DEVICES = 100;
+
 function titleFault({ length }: string): string | undefined {
   if (length > LONGEST_TITLE) return `is too long; write at most ${LONGEST_TITLE} characters`;
 }
@@ -59,6 +62,12 @@ export const ALERT_KEYS = [
     kind: text,
     doc: "The column that identifies the device. Set it if several devices publish on one topic, " +
       "so that each gets its own alert.",
+  },
+  {
+    path: "alerts.rules.*.devices",
+    kind: { of: "texts" },
+    doc: "Limits the rule to [these values](alerts.md#some-of-a-topics-devices) of its `by`. " +
+      `It may list ${MOST_LISTED_DEVICES}.`,
   },
   {
     path: "alerts.rules.*.value",

@@ -200,3 +200,9 @@ export function list(words: readonly string[]): string {
   if (words.length < 2) return words.join("");
   return `${words.slice(0, -1).join(", ")} or ${words[words.length - 1]}`;
 }
+
+/** Returns the number that a text stands for. As in a column, true is 1 and false is 0. */
+export function numberMeant(text: string): number | undefined {
+  if (NUMBER.test(text)) return Number(text);
+  return /^true$/i.test(text) ? 1 : /^false$/i.test(text) ? 0 : undefined;
+}

@@ -13,10 +13,16 @@ export interface PreviewDevice {
   readonly topic: string;
   readonly by?: string;
   readonly value: PayloadValue | null;
-  readonly received_at: string;
+  /** Null for a listed device that a rule on silence has never heard. */
+  readonly received_at: string | null;
   /** Null if the rule has no condition yet. */
   readonly meets: boolean | null;
   readonly dismissed: boolean;
+}
+
+/** A value of the rule's `by`, with its last reading. */
+export interface DeviceChoice extends Pick<PreviewDevice, "value" | "received_at"> {
+  readonly by: string;
 }
 
 export interface RulePreview {
@@ -28,6 +34,10 @@ export interface RulePreview {
   readonly has_rows: boolean;
   /** False if the saved rule would read more rows, and may find further devices. */
   readonly complete: boolean;
+  /** With `by`, what `devices` could list, beginning with those that are heard most often. */
+  readonly choices?: readonly DeviceChoice[];
+  /** With `devices`, those of which no reading was found. */
+  readonly unheard?: readonly string[];
   readonly values: readonly string[];
   readonly fields: readonly PreviewField[];
   readonly took_ms: number;
@@ -39,6 +49,8 @@ export interface RuleStatus {
   readonly devices: number | null;
   readonly firing: number;
   readonly last_reading: string | null;
+  /** The devices that the rule lists, once it has read its table. */
+  readonly listed?: readonly { readonly by: string; readonly last_reading: string | null }[];
   readonly is_received: boolean;
 }
 

@@ -13,6 +13,7 @@ import { reserveForAnswer } from "../answer_memory.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { BadParameter } from "../tables/parameters.ts";
 import type { RulePreview } from "./answers.ts";
+import { deviceChoices } from "./choices.ts";
 import { lastMessagesAsRows, type VisitLastMessages } from "./last_messages.ts";
 import { sampleOf } from "./sample.ts";
 
@@ -34,7 +35,8 @@ export async function previewRule(
   lastMessages: VisitLastMessages,
 ): Promise<RulePreview> {
   const began = clock.monotonic();
-  const keys = new Map(query).set("table", table.name);
+  const keys = new Map<string, string | string[]>(query).set("table", table.name);
+  if (query.has("devices")) keys.set("devices", query.getAll("devices"));
   const wantsLast = keys.get("last_messages") === "true" && keys.delete("last_messages");
   const isJudged = CONDITION_KEYS.some((key) => keys.has(key));
   // Until the form has a condition, one that passes over no reading finds the devices.
@@ -56,15 +58,15 @@ export async function previewRule(
     const last = wantsLast && !hasRows && stored.isComplete && rule.condition.kind !== "silence"
       ? await lastMessagesAsRows(rule, ingest, lastMessages, pace)
       : undefined;
-    const { store } = last ?? sources;
-    const { devices, topics, isComplete } = last
-      ? await judgeDraft(rule, { ...sources, store, wills: undefined })
-      : stored;
+    const read = last ? { ...sources, store: last.store, wills: undefined } : sources;
+    const judged = last ? await judgeDraft(rule, read) : stored;
+    const { devices, topics, isComplete } = judged;
+    const ofAll = rule.devices ? await judgeDraft({ ...rule, devices: undefined }, read) : judged;
     const listed = devices.map(({ topic, by, value, receivedAt, holds, dismissed }) => ({
       topic,
       by,
       value: value ?? null,
-      received_at: new Date(receivedAt!).toISOString(),
+      received_at: receivedAt === undefined ? null : new Date(receivedAt).toISOString(),
       meets: isJudged ? holds : null,
       dismissed,
     })).sort((a, b) => Number(b.meets) - Number(a.meets) || (deviceKey(a) < deviceKey(b) ? -1 : 1));
@@ -74,7 +76,11 @@ export async function previewRule(
       meeting: listed.filter(({ meets }) => meets).length,
       has_rows: hasRows,
       complete: isComplete && !last?.isCut,
-      ...await sampleOf(store, rule, topics, pace),
+      choices: rule.by && deviceChoices(ofAll.devices, ofAll.countOf),
+      unheard: rule.devices?.filter((name) =>
+        !listed.some(({ by, received_at }) => by === name && received_at)
+      ),
+      ...await sampleOf(read.store, rule, topics, pace),
       took_ms: Math.round(clock.monotonic() - began),
     };
   } finally {

@@ -1,4 +1,5 @@
 /** The routes that say what each alert rule watches and who receives it, and that send a test. */
+import { lastHeard } from "../../alerts/listed_devices.ts";
 import type { TableRule } from "../../alerts/table_rule.ts";
 import { TEST_LASTS_MS } from "../../alerts/test_alert.ts";
 import { scopesAllow } from "../../auth/scopes.ts";
@@ -76,14 +77,18 @@ function alertFilterOf({ rule: { name, topic = "#", by, hasSparkplug } }: TableR
   return `${ALERTS}${name}/${topic}${by && !topic.endsWith("#") ? "/+" : ""}`;
 }
 
+const timeText = (ms = 0) => ms > 0 ? new Date(ms).toISOString() : null;
+
 function statusOf(watched: TableRule, readers: readonly TopicReader[]): RuleStatus {
   const { rows, watch: { name, devices, active } } = watched;
   const last = devices.values().reduce((most, { receivedAt = 0 }) => Math.max(most, receivedAt), 0);
+  const listed = rows === "read" ? lastHeard(watched.rule, watched.watch) : undefined;
   return {
     name,
     devices: rows === "read" ? devices.size : null,
     firing: active,
-    last_reading: last > 0 ? new Date(last).toISOString() : null,
+    last_reading: timeText(last),
+    listed: listed?.map(({ by, at }) => ({ by, last_reading: timeText(at) })),
     is_received: readers.some((reader) => receives(reader, alertFilterOf(watched))),
   };
 }

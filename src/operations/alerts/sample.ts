@@ -35,7 +35,7 @@ export async function sampleOf(
   const table = store.tables[place];
   const topics = allTopics.slice(0, SAMPLED.topics);
   const limit = Math.floor(SAMPLED.rows / topics.length);
-  const withoutBy = { ...rule, by: undefined };
+  const withoutBy = { ...rule, by: undefined, devices: undefined };
   const rulesBy = new Map<string, AlertRule>();
   const offer = (by: RuleColumn) => {
     const isValue = by.name === rule.value?.name || rule.isSingleValue;

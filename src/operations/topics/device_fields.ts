@@ -35,6 +35,8 @@ export function areStates(values: readonly PayloadValue[]): boolean {
 export interface FieldFacts {
   readonly name: string;
   readonly examples: readonly string[];
+  /** Only of messages: its values in full, which a rule can list before the table has a row. */
+  readonly values?: readonly string[];
   readonly distinct: number;
   /** The number of rows with the field, and of those without it. */
   readonly present: number;
@@ -42,6 +44,9 @@ export interface FieldFacts {
   /** How often its value differs from the one before. */
   readonly changes: number;
 }
+
+/** The bounds of `values`. */
+export const OFFERED_NAMES = { most: 100, characters: 100 };
 
 const MOST_EXAMPLES = 4;
 const LONGEST_EXAMPLE = 40;

@@ -10,6 +10,7 @@ import {
   type FieldFacts,
   isFraction,
   isInfluxTag,
+  OFFERED_NAMES,
 } from "./device_fields.ts";
 import { MOST_FIELDS } from "./fields.ts";
 import {
@@ -316,6 +317,9 @@ export function suggestColumns(
     items: named(fields.filter(isItem)),
     choosable: open.map(({ from }) => ({
       ...factsOf(from, own.map((row) => row.get(from))),
+      values: [...new Set(own.flatMap((row) => row.get(from)?.toString() ?? []))].filter((
+        { length },
+      ) => length <= OFFERED_NAMES.characters).slice(-OFFERED_NAMES.most),
       chosen: items.includes(from),
     }))
       .filter(({ chosen, present }) => chosen || present > 0),

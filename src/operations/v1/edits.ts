@@ -82,7 +82,9 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
       throw new ChangeRefused("invalid", "a route needs filter and table as texts");
     }
   }
-  if ("rule" in change && Object.values(change.rule).some((value) => typeof value === "object")) {
+  const isNested = ([key, value]: [string, unknown]) =>
+    key !== "devices" && typeof value === "object";
+  if ("rule" in change && Object.entries(change.rule).some(isNested)) {
     throw new ChangeRefused("invalid", "the keys of a rule take texts or numbers");
   }
   return change;

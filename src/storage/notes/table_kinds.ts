@@ -204,6 +204,7 @@ export const ALERT_DEVICE = noteKind({
     receivedAt: figure,
     checksum: figure,
     waitHasEnded: flag,
+    isExpected: flag,
     setTime: figure,
     reset: fields({ to: figure, anchor: fields({ time: figure, at: figure }) }, {
       isConfirmed: flag,
