@@ -1,6 +1,6 @@
 // Reads and changes the file in which the page saves routes and alert rules.
 import { closedNote, code, SAVING } from "./closed.ts";
-import { closeDialog } from "./dialogs.ts";
+import { closeDialog, notify } from "./dialogs.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
 import { ask, change, type Feed, feed, readAllAgain, type RouteError, state } from "./state.ts";
 
@@ -46,6 +46,7 @@ interface Saved {
   readonly removed_at_restart: readonly string[];
   /** What the database's copy has, while the file is missing. */
   readonly waiting_copy?: Readonly<Record<"tables" | "rules", readonly string[]>>;
+  readonly retained?: { readonly error?: string };
 }
 
 type Edit =
@@ -65,6 +66,9 @@ const REMOVALS: Partial<Record<Edit["change"], string>> = {
   "discard-copy": "Discard",
   "delete-table": "Delete for good",
 };
+
+/** With these changes, a saved table gets the retained messages that it lacks. */
+const WITH_RETAINED: Edit["change"][] = ["add-route", "add-rule", "replace-rule", "put-back"];
 
 /** A change as a form shows it, and what follows once the broker has made it. */
 interface Submission {
@@ -140,13 +144,19 @@ export class Saving {
     const saved = await ask<Saved>("edits", {
       method: "POST",
       headers: { "Content-Type": "application/json" },
-      body: JSON.stringify({ ...edit, ...deletesRows && { delete_rows: true } }),
+      body: JSON.stringify({
+        ...edit,
+        ...WITH_RETAINED.includes(edit.change) && { retained: true },
+        ...deletesRows && { delete_rows: true },
+      }),
     }).catch((error: RouteError) => void (this.#refused = { edit, done, error }));
     this.#isBusy = false;
     readAllAgain();
     if (saved) {
       savedFeed().body = saved;
       done(saved);
+      const error = saved.retained?.error;
+      if (error) notify(`Saved, but not all retained messages became rows: ${error}.`);
     }
     state.draw();
   }

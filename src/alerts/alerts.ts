@@ -113,8 +113,7 @@ export class Alerts {
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
-    const wills = () => ingest()?.wills;
-    this.tables = new TableRules(context, deps, senders, store, notes.signatures, wills);
+    this.tables = new TableRules(context, deps, senders, store, notes.signatures, ingest);
     this.#stored = notes.devices;
   }
 

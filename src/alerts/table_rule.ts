@@ -32,7 +32,7 @@ import type { LastReadings } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
-const MOST_DEVICES = 200_000;
+export const MOST_DEVICES = 200_000;
 
 /** Most uploads are over sooner. Older readings that go on alone may be all that a device has to say. */
 const TELL_IGNORED_MS = 600_000;
@@ -120,6 +120,24 @@ export class TableRule {
     // A start may not find a rare value among the rows, and does not look for the last birth.
     const isNew = isFirst && rule.value || device.birthId !== birthId;
     if (isNew && device.heard) watch.note(device, undefined, "open");
+  }
+
+  /** Takes the rows of a message that came before its route, and so shows no life at present. */
+  takeRetained(rows: readonly WatchedRow[]): void {
+    const { rule, watch } = this;
+    const news = rows.flatMap((row) => {
+      const reading = row.readingFor(rule);
+      const isNew = reading && reading.receivedAt > (watch.find(reading)?.receivedAt ?? -Infinity);
+      return isNew ? { row, reading } : [];
+    });
+    for (const { row, reading } of news) {
+      if (!this.isSilence) this.take(row, { relayed: false });
+      else if (reading.role !== "will") {
+        this.matched = true;
+        const device = watch.find(reading) ?? this.#admit(reading);
+        if (device !== undefined) recallDevice(this, device, reading, this.deps.time);
+      }
+    }
   }
 
   /** A Will is no sign of life, but whatever follows it is one. */

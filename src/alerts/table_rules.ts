@@ -5,7 +5,8 @@ import { LONGEST_READ_BYTES } from "../ingest/payloads/decoded.ts";
 import { Serial } from "../platform/async/serial.ts";
 import { errorText } from "../platform/log/log.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
-import type { WillNotes } from "../ingest/facts/wills.ts";
+import type { UnstoredRow } from "../ingest/copies.ts";
+import type { Ingest } from "../ingest/ingest.ts";
 import { isWill } from "../broker/will_flag.ts";
 import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
@@ -19,7 +20,8 @@ import { type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
 import { lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
-import { TableRule } from "./table_rule.ts";
+import { MOST_DEVICES, TableRule } from "./table_rule.ts";
+import { UnstoredReadings, watchedRowOf } from "./unstored_readings.ts";
 import type { WatchDependencies } from "./watch.ts";
 import { watchedTopic } from "./watched_topic.ts";
 
@@ -46,7 +48,7 @@ export class TableRules {
     /** Resolves to the store once it has the rows that were waiting for a commit. */
     private readonly store: () => Promise<IngestStore>,
     signatures: ReadonlyMap<string, string>,
-    private readonly wills: () => WillNotes | undefined = () => undefined,
+    private readonly ingest: () => Pick<Ingest, "wills" | "retained"> | undefined = () => undefined,
   ) {
     this.#signatures = new Map(signatures.entries().filter(([key]) => RULE_NOTE.test(key)));
   }
@@ -138,6 +140,9 @@ export class TableRules {
     const inForce = (each: TableRule) => this.#rules.get(each.rule.name) === each;
     const all = asked.filter(inForce);
     const rules = all.map(({ rule }) => rule);
+    // These are read first, so that a message that gets its row meanwhile is not missed.
+    const unstored = [];
+    for (const each of all) unstored.push(await this.#unstoredFor(each));
     const lastRows = [];
     for (const rule of rules) {
       lastRows.push(rule.value ? undefined : await storedDevices(store, rule));
@@ -146,7 +151,7 @@ export class TableRules {
     const wanted = lastRows.map((rows, i) =>
       all[i].judging && rules[i].hasSparkplug ? undefined : rows && all[i].topicsWithNews(rows)
     );
-    const wills = await this.wills()?.located(store.tables.find(({ name }) => name === table)!);
+    const wills = await this.ingest()?.wills?.located(store.tables.find(({ name }) => name === table)!);
     const found = await lastReadings(store, rules, wanted, wills, () => !this.#stopped);
     for (const [i, watched] of all.entries()) {
       const rule = rules[i];
@@ -155,7 +160,8 @@ export class TableRules {
       // A reload that has changed the condition in the meantime reads the rows once more.
       if (!inForce(watched) || signatureOf(watched.rule) !== signatureOf(rule)) continue;
       const isNew = watched.judging;
-      watched.recall(new Map([...others, ...found[i]]), (name) => this.isDismissed(table, name));
+      const readings = unstored[i].laidOver(new Map([...others, ...found[i]]));
+      watched.recall(readings, (name) => this.isDismissed(table, name));
       watched.judging = watched.watch.paused = false;
       watched.rows = "read";
       this.#sign("rule", rule);
@@ -177,6 +183,24 @@ export class TableRules {
         table,
       });
     }
+  }
+
+  async #unstoredFor({ rule, judging }: TableRule): Promise<UnstoredReadings> {
+    const readings = new UnstoredReadings(rule);
+    const retained = this.ingest()?.retained;
+    if (!judging || !await retained?.isTakenBy(rule.table)) return readings;
+    const goesOn = () => !this.#stopped && readings.size <= MOST_DEVICES;
+    for await (const row of retained!.unstored(rule.table, rule.topic, goesOn)) readings.add(row);
+    return readings;
+  }
+
+  /** A rule that is still reading its table finds the message by itself. */
+  takeRetained(table: string, rowsOf: () => readonly UnstoredRow[]): void {
+    const rules = this.#byTable.get(table)?.filter(({ judging }) => !judging) ?? [];
+    if (rules.length === 0 || this.#stopped) return;
+    const rows = rowsOf().filter(({ topic }) => !isAlert(topic)).map(watchedRowOf);
+    for (const rule of rules) rule.takeRetained(rows);
+    this.deps.journal.flush();
   }
 
   isDismissed(table: string, name: DeviceName): boolean {
@@ -201,7 +225,7 @@ export class TableRules {
       const document = () =>
         payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : parser.documentOf(stored);
       const at = toMilliseconds(timestamp);
-      const facts = { diedAt: this.wills()?.of(table).diedAt(topic), isWill: isWill(message) };
+      const facts = { diedAt: this.ingest()?.wills?.of(table).diedAt(topic), isWill: isWill(message) };
       const row = new WatchedRow(topic, at, messageId || null, document, facts);
       for (const rule of rules) rule.take(row, from, sending?.isLateWill, message.clientId);
     }

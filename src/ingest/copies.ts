@@ -3,7 +3,7 @@ import { toMilliseconds } from "../platform/time/clock.ts";
 import { appended } from "../platform/collections/appended.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
-import type { IngestStore } from "../storage/contract/ingest.ts";
+import type { IngestedRow, IngestStore } from "../storage/contract/ingest.ts";
 import type { MessageRecordRow } from "../storage/notes/rows.ts";
 import {
   type BorrowedMessage,
@@ -42,6 +42,12 @@ export interface TableRoute {
   readonly noteWill?: (row: BorrowedMessage, kind: WillNote["kind"]) => WillWrites | undefined;
   /** Notes any other message, which may be the first after a Will. */
   readonly noteMessage?: (topic: string) => WillWrites | undefined;
+}
+
+/** A row that a message would have. */
+export interface UnstoredRow extends Omit<IngestedRow, "id"> {
+  /** True if the table would note it as a Will. */
+  readonly isWill: boolean;
 }
 
 /**

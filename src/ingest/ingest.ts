@@ -16,7 +16,7 @@ import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
-import { IngestedCopies, type TableRoute } from "./copies.ts";
+import { IngestedCopies, type TableRoute, type UnstoredRow } from "./copies.ts";
 import type { WillNotes } from "./facts/wills.ts";
 import { unlessFull } from "./maintenance/expired_imports.ts";
 import { oldestImported } from "./maintenance/imported.ts";
@@ -29,6 +29,11 @@ import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance/maintenance.ts";
 import type { WaitingRows } from "../broker/publishing/waiting_rows.ts";
 import { UndatedRetention } from "../broker/undated.ts";
+import { isWill } from "../broker/will_flag.ts";
+import { type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
+import { documentOf } from "../storage/tables/document.ts";
+import { LONGEST_READ_BYTES } from "./payloads/decoded.ts";
+import type { RetainedRows } from "./retained/retained_rows.ts";
 
 /** Is told of each row when its message is accepted, before the row is handed to storage. */
 interface RowWatcher {
@@ -38,15 +43,20 @@ interface RowWatcher {
     sending: Sending | undefined,
     parser: Pick<IngestedCopies, "documentOf">,
   ) => void;
+  /** Is told of a retained message that came before its route. */
+  takeRetained(table: string, rows: () => readonly UnstoredRow[]): void;
 }
 
-interface OrderedRoute extends TableRoute {
+export interface OrderedRoute extends TableRoute {
   /**
    * If a message matches several routes to the same table, the earliest route decides how the
    * payload is decoded.
    */
   readonly order: number;
   readonly storesCleared: boolean;
+  readonly filter: string;
+  /** Since when it has taken every message in this run. */
+  readonly since: Nanoseconds;
 }
 
 /**
@@ -59,6 +69,8 @@ export class Ingest implements Copying {
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   watcher: RowWatcher | undefined;
+  /** Undefined until the page has saved a table. */
+  retained: RetainedRows | undefined;
   /** Undefined until a table has a time column or takes Sparkplug. */
   wills: WillNotes | undefined;
   /** Gets the topic of each accepted Sparkplug message whose aliases are unknown or in doubt. */
@@ -73,6 +85,8 @@ export class Ingest implements Copying {
   #applied: IngestConfiguration;
   #isRunning = false;
   #routes = new SubscriptionTree<OrderedRoute, number>();
+  /** By table and filter. */
+  #routedSince = new Map<string, Nanoseconds>();
 
   constructor(
     private readonly configuration: IngestConfiguration,
@@ -139,16 +153,17 @@ export class Ingest implements Copying {
 
   async #routesOf(
     { routes }: IngestConfiguration,
-  ): Promise<SubscriptionTree<OrderedRoute, number>> {
-    const tree = new SubscriptionTree<OrderedRoute, number>();
+  ): Promise<Omit<OrderedRoute, "since">[]> {
+    const ordered = [];
     const byTable = Map.groupBy(routes, ({ table }) => table);
     const indexes = new Map(this.store.tables.map(({ name }, i) => [name, i]));
     for (const [order, route] of routes.entries()) {
       const { filter, receivedAt, waitMs, table: name } = route;
       const table = indexes.get(name)!;
       const decoder = await this.#decoders.of(route, table, byTable.get(name)!);
-      tree.add(filter, order, {
+      ordered.push({
         order,
+        filter,
         storesCleared: route.storesCleared ?? false,
         table,
         decoder,
@@ -157,7 +172,7 @@ export class Ingest implements Copying {
         ...await this.#willNoters(route, table),
       });
     }
-    return tree;
+    return ordered;
   }
 
   /** Returns a route's decoder for messages that are only looked at, and not stored. */
@@ -230,10 +245,18 @@ export class Ingest implements Copying {
   }
 
   #use(
-    tree: SubscriptionTree<OrderedRoute, number>,
+    ordered: readonly Omit<OrderedRoute, "since">[],
     { routes, savedTables }: IngestConfiguration,
   ): void {
-    this.#routes = tree;
+    const earlier = this.#routedSince;
+    this.#routedSince = new Map();
+    this.#routes = new SubscriptionTree();
+    for (const route of ordered) {
+      const key = `${route.table} ${route.filter}`;
+      const since = earlier.get(key) ?? this.context.clock.wall();
+      this.#routedSince.set(key, since);
+      this.#routes.add(route.filter, route.order, { ...route, since });
+    }
     const byTable = Map.groupBy(routes, ({ table }) => table);
     for (const counts of this.tables) {
       counts.routes = byTable.get(counts.name) ?? [];
@@ -246,6 +269,10 @@ export class Ingest implements Copying {
     this.#isRunning = true;
     this.maintenance.start();
     this.#retention.start();
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning;
   }
 
   sweepNow(): void {
@@ -277,7 +304,8 @@ export class Ingest implements Copying {
 
   /** Deletes the chosen rows of a table, and their figures. */
   async erase(table: number, choice: RowChoice): ReturnType<IngestMaintenance["erase"]> {
-    const erased = await this.maintenance.erase(table, choice);
+    const erase = () => this.maintenance.erase(table, choice);
+    const erased = await (this.retained?.erasing(table, choice, erase) ?? erase());
     await this.wills?.forgetDeleted(this.store.tables[table]).catch(unlessFull);
     return erased;
   }
@@ -299,6 +327,31 @@ export class Ingest implements Copying {
     let routed = false;
     this.#routes.match(topic, () => void (routed = true));
     return routed;
+  }
+
+  /** Returns the route that decides how a table stores a topic's messages. */
+  routeOf(topic: string, table: number): OrderedRoute | undefined {
+    let first: OrderedRoute | undefined;
+    this.#routes.match(topic, (route) => {
+      if (route.table === table && route.order < (first?.order ?? Infinity)) first = route;
+    });
+    return first;
+  }
+
+  /** Decodes a message without any effect. Sparkplug's decoder has state, so its routes give no rows. */
+  unstoredRowsOf(message: BorrowedMessage, table: number): UnstoredRow[] {
+    const route = this.routeOf(message.topic, table);
+    if (route === undefined || route.decoder?.births !== undefined) return [];
+    const copies = new IngestedCopies(this.provider, this.store, message, [], this.waiting);
+    copies.enter({ ...route, waitMs: undefined, noteWill: undefined });
+    return copies.rows.filter((row) => row.kind === "ingest").map(({ message: row }) => ({
+      topic: row.topic,
+      receivedAt: toMilliseconds(row.timestamp),
+      messageId: row.messageId || null,
+      doc: row.payload.length > LONGEST_READ_BYTES ? "{}" : documentOf(row.payload).doc,
+      isJson: true,
+      isWill: route.noteWill !== undefined && isWill(message),
+    }));
   }
 
   heard(message: BorrowedMessage, origin: Protocol, request: Sending): void {
@@ -330,6 +383,7 @@ export class Ingest implements Copying {
       this.waiting,
     );
     for (const route of routes) copies.enter(route, request?.isLateWill);
+    this.retained?.published(message.topic, routes);
     copies.onMissingBirth = this.onMissingBirth;
     if (this.watcher === undefined) return copies;
     if (request !== undefined) copies.onRefused = () => this.#refused.add(message, request);

@@ -47,6 +47,13 @@ export function failure(what: string): (error: unknown) => never {
   };
 }
 
+/** What became of the retained messages that a save has asked for. */
+export interface RetainedOutcome extends Record<"stored" | "skipped" | "expired", number> {
+  /** False while the work goes on. */
+  done: boolean;
+  error?: string;
+}
+
 export interface EditsStore {
   /** Returns undefined if no edits file is configured. */
   list(): object | undefined;
@@ -57,6 +64,11 @@ export interface EditsStore {
   removedTables(): Promise<readonly object[]>;
   /** @throws ChangeRefused */
   save(change: EditsChange, mayDeleteRows: boolean): Promise<void>;
+  /**
+   * Like `save`, but then stores the retained messages that the change's saved tables lack.
+   * @throws ChangeRefused
+   */
+  saveWithRetained(change: EditsChange, mayDeleteRows: boolean): Promise<RetainedOutcome>;
 }
 
 export function writtenKeys({ settings }: Block): SavedKeys {

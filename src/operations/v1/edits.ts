@@ -24,6 +24,8 @@ const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
 /** The other keys of a change hold texts. */
 const OBJECTS = ["route", "rule", "was"];
 
+const WITH_RETAINED = ["add-route", "add-rule", "replace-rule", "put-back"];
+
 const STATUS = { invalid: 400, not_found: 404, conflict: 409, deletes_rows: 409, not_stored: 503 };
 
 export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRoute {
@@ -46,9 +48,13 @@ export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRo
         ? read(request.query)
         : gate.run(request, operator, async (logged) => {
           try {
-            const { delete_rows, ...body } = await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
+            const { delete_rows, retained = false, ...body } = await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
             const change = changeIn(body);
             describe(change, logged);
+            if (retained !== false) {
+              checkRetained(change, retained);
+              return list({ retained: await edits?.saveWithRetained(change, delete_rows === true) });
+            }
             await edits?.save(change, delete_rows === true);
             return list();
           } catch (error) {
@@ -88,6 +94,11 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
     throw new ChangeRefused("invalid", "the keys of a rule take texts or numbers");
   }
   return change;
+}
+
+function checkRetained({ change }: EditsChange, retained: unknown): void {
+  if (retained === true && WITH_RETAINED.includes(change)) return;
+  throw new ChangeRefused("invalid", `retained is true or false, for ${WITH_RETAINED.join(", ")}`);
 }
 
 /** Says in the log what was saved. */

@@ -5,10 +5,12 @@ import {
   failure,
   listOfSaved,
   NO_COPY,
+  type RetainedOutcome,
 } from "../../config/edits/change.ts";
 import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import type { ConfigurationPair, ReloadRoom } from "../../config/in_force.ts";
 import type { Settings } from "../../config/settings.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
 import { Slots } from "../../platform/async/slots.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import type { Log } from "../../platform/log/log.ts";
@@ -32,6 +34,7 @@ export interface ReloadParts {
   readonly all: readonly Prepare[];
   /** The parts for tables and alerts. */
   readonly ofEdits: readonly Prepare[];
+  readonly ingest: () => Ingest | undefined;
   readonly provider: (name: string) => Provider | undefined;
   readonly files?: () => LoadedFiles | undefined;
   readonly timers: Timers;
@@ -137,13 +140,14 @@ export class Reloads implements RunningSettings, EditsStore {
     return await removed?.list().catch(failure("the stored tables cannot be read")) ?? [];
   }
 
-  save(change: EditsChange, mayDeleteRows: boolean): Promise<void> {
+  save(change: EditsChange, mayDeleteRows: boolean, ...last: readonly Prepare[]): Promise<void> {
     return this.#lastSave = this.#turn.run(async () => {
       if (this.#stopped) throw new ChangeRefused("not_stored", "the broker is stopping");
       if (change.change === "delete-table") return this.#deleteTable(change.table, mayDeleteRows);
       if (change.change === "discard-copy") return this.#discardCopy();
       const { save } = await import("./save.ts");
-      const { room, parts: { ofEdits: parts }, log, written } = this;
+      const { room, log, written } = this;
+      const parts = [...this.parts.ofEdits, ...last];
       try {
         await save(change, mayDeleteRows, this, { room, parts, log, copy: this.#copy });
       } finally {
@@ -151,6 +155,13 @@ export class Reloads implements RunningSettings, EditsStore {
         if (this.written !== written) await this.#changed();
       }
     });
+  }
+
+  async saveWithRetained(change: EditsChange, mayDeleteRows: boolean): Promise<RetainedOutcome> {
+    const { RetainedRequest } = await import("./retained_request.ts");
+    const request = new RetainedRequest(change, this.parts, this.log);
+    await this.save(change, mayDeleteRows, request.prepare);
+    return await request.store();
   }
 
   async #deleteTable(table: string, isConfirmed: boolean): Promise<void> {

@@ -39,6 +39,16 @@ export class IngestService {
       broker.limits,
     );
     await this.#ingest.loadRoutes();
+    await this.#loadRetained(broker, this.configuration);
+  }
+
+  async #loadRetained(broker: Broker, { savedTables, storage }: IngestConfiguration) {
+    const ingest = this.#ingest!;
+    if (savedTables === undefined || ingest.retained !== undefined) return;
+    const { RetainedRows } = await import("../../ingest/retained/retained_rows.ts");
+    const { providers, context, configuration: { amqp } } = broker;
+    const omitsAmqp = amqp !== undefined && !this.configuration.includeAmqp;
+    ingest.retained = new RetainedRows(ingest, providers.get(storage)!, broker, context, omitsAmqp);
   }
 
   enter(broker: Broker): void {
@@ -50,6 +60,7 @@ export class IngestService {
   /** Prepares the routes of a reload, and returns the function that applies them. */
   async prepare(broker: Broker, next: IngestConfiguration): Promise<() => void> {
     const apply = await this.#ingest!.prepare(next);
+    await this.#loadRetained(broker, next);
     return () => {
       const { routes } = this.configuration;
       this.configuration = next;

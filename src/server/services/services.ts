@@ -140,6 +140,7 @@ export class Services {
     return {
       all,
       ofEdits: [reloadWithLimits(retention, tables), this.#alerts.reload],
+      ingest: () => features.ingest?.opened,
       provider: (name) => this.#broker.providers.get(name),
       files: () => features.backups?.files,
       timers: this.context.timers,

@@ -5,10 +5,12 @@ import type { NoteKind } from "./kind.ts";
 import { NoteStore } from "./store.ts";
 import {
   BIRTHS_RECALLED,
+  DELETED_RETAINED,
   OLDEST_IMPORTED,
   ROLLUP_PLACED,
   SAVED_TABLE,
   TABLE_WILL,
+  TAKES_RETAINED,
   UNDATED_SPANS,
 } from "./table_kinds.ts";
 
@@ -36,6 +38,8 @@ export async function forgetTableNotes(
   await forget(UNDATED_DELETION, table);
   await forget(BIRTHS_RECALLED, `recalled/${table}`);
   await forget(SAVED_TABLE, `table/${table}`);
+  await forget(TAKES_RETAINED, `retained/${table}`);
+  await forget(DELETED_RETAINED, `deleted/${table}/+`);
   for (const name of [table, ...rollups]) await forget(RETENTION_MARKS, `table/${name}`);
   for (const name of rollups) await forget(ROLLUP_PLACED, name);
 }

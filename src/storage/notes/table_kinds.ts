@@ -63,6 +63,22 @@ export const SAVED_TABLE = noteKind({
   effect: "a removed table may come back with another filter and retention",
 });
 
+/** Says that the page has asked for a saved table's retained messages. */
+export const TAKES_RETAINED = noteKind({
+  store: EDITS_NOTES,
+  topics: /^retained\//,
+  shape: oneOf(true),
+  effect: "the table's new rules judge only its rows, until the page saves one",
+});
+
+/** Says that an operator has deleted the row of the retained message that has this note's timestamp. */
+export const DELETED_RETAINED = noteKind({
+  store: EDITS_NOTES,
+  topics: /^deleted\//,
+  shape: oneOf(true),
+  effect: "a save may store the deleted row of a retained message again",
+});
+
 export const OLDEST_IMPORTED = noteKind({
   store: IMPORTS,
   topics: /^[^/]+$/,

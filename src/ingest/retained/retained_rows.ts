@@ -1,0 +1,310 @@
+/**
+ * Gives the page's tables the retained messages that came before their routes. It publishes nothing.
+ *
+ * A message is missing if it is newer than its topic's last row. `store` makes rows of those that the
+ * table can keep. Rules and previews read the rest with `unstored`, so an alert needs no row.
+ */
+import type { Context } from "../../broker/context.ts";
+import { atFirstReceipt } from "../../broker/first_receipt.ts";
+import { isExpired } from "../../broker/session/delivery.ts";
+import { Pace } from "../../platform/async/pace.ts";
+import { Serial } from "../../platform/async/serial.ts";
+import { errorText } from "../../platform/log/log.ts";
+import {
+  adjustForClockStep,
+  isFromTheFuture,
+  toMilliseconds,
+  withoutStep,
+} from "../../platform/time/clock.ts";
+import type { Provider, StorageFailure } from "../../storage/contract.ts";
+import type { RowChoice } from "../../storage/contract/ingest.ts";
+import type { Message } from "../../storage/record.ts";
+import { matches } from "../../topics/filter.ts";
+import { intersection } from "../../topics/intersection.ts";
+import { IngestedCopies, type UnstoredRow } from "../copies.ts";
+import type { Ingest, OrderedRoute } from "../ingest.ts";
+import type { KeptRollup } from "../rollups/rollup.ts";
+import { heldMessages, type MessageHolders } from "./held_messages.ts";
+import { type MessageReceipt, RetainedNotes } from "./notes.ts";
+import { isNamedBy, lastRowTimes, mayBeCounted } from "./traces.ts";
+
+/** A small message can have thousands of rows, so a page may need several commits. */
+const COMMIT_BYTES = 512 * 1024;
+
+/** Beyond this many topics that were published during the work, it waits for their rows instead. */
+const MOST_LIVE_TOPICS = 10_000;
+
+/** What became of the missing messages. */
+export interface RetainedCounts {
+  stored: number;
+  /** Those whose time lies outside of what the table keeps. Rules still judge them. */
+  skipped: number;
+  expired: number;
+}
+
+interface MissingMessage {
+  readonly message: Message;
+  readonly route: OrderedRoute;
+  readonly hasOlderRow: boolean;
+}
+
+/** One call of `store`. */
+interface RetainedFill {
+  readonly table: number;
+  readonly addedFilter: string | undefined;
+  readonly counts: RetainedCounts;
+  /** The rollups that had counted rows when it began. */
+  readonly rollups: KeptRollup[];
+  /** These have a newer row, which a read may not show yet. */
+  readonly liveTopics: Set<string>;
+  failure?: StorageFailure;
+}
+
+export class RetainedRows {
+  readonly #notes: RetainedNotes;
+  readonly #taking = new Set<string>();
+  readonly #fills = new Set<RetainedFill>();
+  /** By table. A deletion must not come between the read of a page and its commit. */
+  readonly #turns: Serial[] = [];
+
+  /** @param omitsAmqp true if there may be AMQP senders, whose messages the tables do not take */
+  constructor(
+    private readonly ingest: Ingest,
+    private readonly provider: Provider,
+    private readonly holders: MessageHolders,
+    private readonly context: Context,
+    private readonly omitsAmqp: boolean,
+  ) {
+    this.#notes = new RetainedNotes(provider);
+  }
+
+  /** From now on, the table's new and changed rules judge its missing messages. */
+  takeFor(table: string): void {
+    this.#taking.add(table);
+  }
+
+  /** @throws StorageFailure */
+  async isTakenBy(table: string): Promise<boolean> {
+    return this.ingest.tables[this.#placeOf(table)].isSaved &&
+      (this.#taking.has(table) || await this.#notes.isTaking(table));
+  }
+
+  /** Call it for each publish that becomes a row. */
+  published(topic: string, routes: readonly OrderedRoute[]): void {
+    for (const { table, liveTopics } of this.#fills) {
+      if (routes.some((route) => route.table === table)) liveTopics.add(topic);
+    }
+  }
+
+  /**
+   * Yields the rows that the missing messages would have.
+   * @param goesOn gets the number of held messages in each page, and returns false to end the search
+   * @throws StorageFailure
+   */
+  async *unstored(
+    name: string,
+    filter: string | undefined,
+    goesOn: (messages: number) => boolean,
+  ): AsyncGenerator<UnstoredRow> {
+    const table = this.#placeOf(name);
+    const pace = new Pace(this.context.clock);
+    for await (const page of this.#pages(table, filter)) {
+      if (!goesOn(page.length)) return;
+      for (const { message } of await this.#missingIn(table, page)) {
+        if (!this.#isExpired(message)) yield* this.ingest.unstoredRowsOf(message, table);
+        await pace.yieldIfDue();
+      }
+    }
+  }
+
+  /**
+   * Stores the missing messages, and shows them to the rules in force.
+   * @param addedFilter that of a new route, of which the rules also get the skipped messages
+   * @param counts is updated as the work goes on
+   * @throws StorageFailure, or an Error at a stop
+   */
+  async store(name: string, addedFilter: string | undefined, counts: RetainedCounts) {
+    const table = this.#placeOf(name);
+    const fill: RetainedFill = { table, addedFilter, counts, rollups: [], liveTopics: new Set() };
+    const pages = this.#pages(table);
+    const awaitEarlierRows = () => {
+      fill.liveTopics.clear();
+      // Writes are committed in order.
+      return this.#notes.noteTaking(name).catch((error) => void (fill.failure ??= error));
+    };
+    const step = async () => {
+      if (!this.ingest.isRunning) throw new Error("the broker is stopping");
+      if (fill.liveTopics.size > MOST_LIVE_TOPICS) await awaitEarlierRows();
+      const { done, value } = await pages.next();
+      if (!done) await this.#storePage(fill, value);
+      return !done;
+    };
+    this.#fills.add(fill);
+    try {
+      await awaitEarlierRows();
+      for (const kept of this.ingest.maintenance.rollups[table]) {
+        const { upTo } = await this.ingest.store.rollupState(kept.rollup.name);
+        if (upTo > 0) fill.rollups.push(kept);
+      }
+      while (await this.#inTurn(table, () => withoutStep(this.context.clock, step)));
+    } finally {
+      this.#fills.delete(fill);
+    }
+    if (fill.failure !== undefined) throw fill.failure;
+  }
+
+  async #storePage(fill: RetainedFill, page: Message[]): Promise<void> {
+    const { ingest } = this;
+    const { table, counts, addedFilter } = fill;
+    const pace = new Pace(this.context.clock);
+    const writes: Promise<void>[] = [];
+    let bytes = 0;
+    for (const missing of await this.#missingIn(table, page)) {
+      const { message, message: { topic }, route } = missing;
+      await pace.yieldIfDue();
+      if (this.#isExpired(message)) {
+        counts.expired++;
+        continue;
+      }
+      const fits = await this.#fits(fill, missing);
+      if (fill.liveTopics.has(topic)) continue;
+      if (fits || addedFilter !== undefined && matches(addedFilter, topic)) {
+        const rows = () => ingest.unstoredRowsOf(message, table);
+        ingest.watcher?.takeRetained(ingest.tables[table].name, rows);
+      }
+      if (!fits) counts.skipped++;
+      // After a failure the search goes on for the rules alone.
+      if (!fits || fill.failure !== undefined) continue;
+      const { store, tables, waiting } = ingest;
+      const copies = new IngestedCopies(this.provider, store, message, tables, waiting);
+      copies.enter({ ...route, waitMs: undefined });
+      writes.push(this.#submit(fill, copies));
+      if ((bytes += copies.bytes) < COMMIT_BYTES) continue;
+      bytes = 0;
+      await Promise.all(writes);
+    }
+    await Promise.all(writes);
+  }
+
+  /** The rows of one message commit together, so a kill leaves all of them or none. */
+  #submit(fill: RetainedFill, copies: IngestedCopies): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<StorageFailure | undefined>();
+    this.provider.submit({ rows: copies.rows, bytes: copies.bytes, settled: resolve });
+    return promise.then((failure) => {
+      fill.failure ??= failure;
+      if (failure !== undefined) return copies.refused(false);
+      copies.accepted();
+      fill.counts.stored++;
+    });
+  }
+
+  /** Returns false for a message that the table may have had, or would delete at once. */
+  async #fits({ table, rollups }: RetainedFill, { message, route, hasOlderRow }: MissingMessage) {
+    const { store, queries } = this.ingest;
+    const at = rowTimeOf(message, route);
+    const ageMs = toMilliseconds(this.context.clock.wall()) - at;
+    // A later message has had its row, or is dated by a wrong clock.
+    if (toMilliseconds(message.timestamp) > toMilliseconds(adjustForClockStep(route.since))) {
+      return false;
+    }
+    if (at === 0 || ageMs >= (queries.retentionPeriodsMs[table] ?? Infinity)) return false;
+    for (const kept of hasOlderRow ? [] : rollups) {
+      if (await mayBeCounted(store, table, kept, message.topic, at)) return false;
+    }
+    return true;
+  }
+
+  /** Runs `erase`, which deletes the chosen rows, and keeps their retained messages out of the table. */
+  erasing<T>(table: number, choice: RowChoice, erase: () => Promise<T>): Promise<T> {
+    const { name, isSaved } = this.ingest.tables[table];
+    // A deletion is the way to make room, so it must not fail for this.
+    const warn = (error: unknown) =>
+      void this.context.log.warn("a later save may store a deleted retained message again", {
+        table: name,
+        error: errorText(error),
+      });
+    return !isSaved ? erase() : this.#inTurn(table, async () => {
+      const chosen = await this.#chosen(table, choice).catch(warn);
+      const erased = await erase();
+      await this.#notes.noteDeleted(name, chosen ?? []).catch(warn);
+      return erased;
+    });
+  }
+
+  async #chosen(table: number, choice: RowChoice): Promise<MessageReceipt[]> {
+    const { ingest, ingest: { store } } = this;
+    const isNamed = (row: UnstoredRow) => isNamedBy(choice, store.tables[table], row);
+    const pace = new Pace(this.context.clock);
+    const chosen = [];
+    await ingest.waiting.commit(table);
+    for await (const page of this.#pages(table, choice.filter)) {
+      const last = await lastRowTimes(store, store.tables[table].name, page, choice);
+      for (const message of page) {
+        const { topic, timestamp } = message;
+        const at = rowTimeOf(message, ingest.routeOf(topic, table));
+        const hasRow = at <= (last.get(topic) ?? -Infinity);
+        if (hasRow || ingest.unstoredRowsOf(message, table).some(isNamed)) {
+          chosen.push({ topic, timestamp });
+        }
+        await pace.yieldIfDue();
+      }
+    }
+    return chosen;
+  }
+
+  /** Yields each held message of a saved table once. */
+  async *#pages(table: number, within?: string): AsyncGenerator<Message[], void> {
+    const { routes, isSaved } = this.ingest.tables[table];
+    const pace = new Pace(this.context.clock);
+    for (const { filter, payload } of isSaved ? routes : []) {
+      const common = intersection(filter, within ?? filter);
+      // An old birth or death would replace what is known of a node's session and aliases.
+      if (common === undefined || payload === "sparkplug") continue;
+      for await (const page of heldMessages(this.holders, common)) {
+        yield page.filter(({ topic }) => this.ingest.routeOf(topic, table)?.filter === filter)
+          .filter((message) => !(this.omitsAmqp && mayBeFromAmqp(message)))
+          .map((message) => ({ ...message, timestamp: adjustForClockStep(message.timestamp) }));
+        await pace.yieldIfDue();
+      }
+    }
+  }
+
+  async #missingIn(table: number, page: Message[]): Promise<MissingMessage[]> {
+    const { ingest } = this;
+    const { name } = ingest.tables[table];
+    const last = await lastRowTimes(ingest.store, name, page);
+    const now = this.context.clock.wall();
+    // A time in the future does not show that the message came after a row.
+    const isNewer = (message: Message) =>
+      !isFromTheFuture(message.timestamp, now) &&
+      rowTimeOf(message, ingest.routeOf(message.topic, table)) > last.get(message.topic)!;
+    const newer = page.filter((message) => !last.has(message.topic) || isNewer(message));
+    return (await this.#notes.withoutDeleted(name, newer)).flatMap((message) => {
+      const route = ingest.routeOf(message.topic, table);
+      return route ? { message, route, hasOlderRow: last.has(message.topic) } : [];
+    });
+  }
+
+  /** A channel still delivers an expired message, so there it is still the topic's state. */
+  #isExpired(message: Message): boolean {
+    return isExpired(message, this.context.clock.wall()) &&
+      this.holders.routes.holder(message.topic) === undefined;
+  }
+
+  #inTurn<T>(table: number, work: () => Promise<T>): Promise<T> {
+    return (this.#turns[table] ??= new Serial()).run(work);
+  }
+
+  #placeOf(table: string): number {
+    return this.ingest.tables.findIndex(({ name }) => name === table);
+  }
+}
+
+function rowTimeOf(message: Message, route: OrderedRoute | undefined): number {
+  return toMilliseconds((route?.originTime ? atFirstReceipt(message) : message).timestamp);
+}
+
+/** A stored message does not name its protocol. */
+function mayBeFromAmqp({ clientId, bridge, retain }: Message): boolean {
+  return clientId === "" && bridge === "" && !retain;
+}
