@@ -4,7 +4,7 @@ import type { FieldFacts } from "../../src/operations/topics/device_fields.ts";
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import { code, errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
-import type { RuleKeys } from "../edits.ts";
+import { maySave, type RuleKeys } from "../edits.ts";
 import { exact, type Payload, payloadText, some } from "../figures.ts";
 import { isSameField } from "../../src/operations/topics/values.ts";
 import { isNumeric, routeOf, type TableRow } from "../open_table.ts";
@@ -30,7 +30,8 @@ export function previewRoute(rule: RuleKeys, options = {}): string {
   const [equals, not_equals] = [rule.equals, rule.not_equals].map((text) => text || undefined);
   const silent_for = /\D/.test(rule.silent_for ?? "") ? rule.silent_for : undefined;
   const keys = { topic, by, devices, value, above, below, equals, not_equals, silent_for };
-  return withQuery(`${routeOf(table!)}/alert-preview`, { ...keys, ...options });
+  const retained = maySave() ? "true" : undefined;
+  return withQuery(`${routeOf(table!)}/alert-preview`, { ...keys, retained, ...options });
 }
 
 export function previewFeed(rule: RuleKeys): PreviewFeed {

@@ -1333,6 +1333,7 @@ paths:
       description: >-
         The parameters are the keys of the rule, such as topic, by, value and above. The condition may be left out.
         With last_messages=true, a rule on a value whose topics have no row yet is applied to their last messages, if the caller may see those.
+        With retained=true, the retained messages that a save with that key would bring count as rows.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: devices, in: query, description: Repeat it for each listed device., schema: {type: array, items: {type: string}}}
@@ -1446,6 +1447,11 @@ paths:
                 name: {type: string, description: The name of the rule.}
                 rule: {type: object, description: "For add-rule and replace-rule, with the keys of a rule in a configuration."}
                 was: {type: object, description: "For replace-rule, the rule as it was listed. If it has changed since, the status is 409."}
+                retained:
+                  type: boolean
+                  description: >-
+                    For add-route, add-rule, replace-rule and put-back. The saved tables of the change get each retained message that is
+                    newer than its topic's last row.
                 delete_rows: {type: boolean, description: "Allows delete-table or a shorter retention, which are otherwise refused with deletes_rows."}
       responses:
         "200": {$ref: "#/components/responses/Saved"}
@@ -2866,6 +2872,15 @@ components:
                 type: array
                 items: {type: string}
                 description: The tables whose last route was removed, and which store messages until a restart.
+              retained:
+                type: object
+                description: What became of the retained messages that the request has asked for.
+                properties:
+                  stored: {type: integer}
+                  skipped: {type: integer, description: "Those whose time lies outside of what the table keeps. Rules still judge them."}
+                  expired: {type: integer}
+                  done: {type: boolean, description: False if the work goes on after ten seconds.}
+                  error: {type: string, description: Why not all were stored. The change itself is saved.}
               waiting_copy:
                 type: object
                 description: What the database's copy of a missing file has. put-back applies it, and discard-copy deletes it.

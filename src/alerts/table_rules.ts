@@ -151,7 +151,9 @@ export class TableRules {
     const wanted = lastRows.map((rows, i) =>
       all[i].judging && rules[i].hasSparkplug ? undefined : rows && all[i].topicsWithNews(rows)
     );
-    const wills = await this.ingest()?.wills?.located(store.tables.find(({ name }) => name === table)!);
+    const wills = await this.ingest()?.wills?.located(
+      store.tables.find(({ name }) => name === table)!,
+    );
     const found = await lastReadings(store, rules, wanted, wills, () => !this.#stopped);
     for (const [i, watched] of all.entries()) {
       const rule = rules[i];
@@ -225,7 +227,10 @@ export class TableRules {
       const document = () =>
         payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : parser.documentOf(stored);
       const at = toMilliseconds(timestamp);
-      const facts = { diedAt: this.ingest()?.wills?.of(table).diedAt(topic), isWill: isWill(message) };
+      const facts = {
+        diedAt: this.ingest()?.wills?.of(table).diedAt(topic),
+        isWill: isWill(message),
+      };
       const row = new WatchedRow(topic, at, messageId || null, document, facts);
       for (const rule of rules) rule.take(row, from, sending?.isLateWill, message.clientId);
     }

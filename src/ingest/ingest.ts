@@ -338,12 +338,13 @@ export class Ingest implements Copying {
     return first;
   }
 
-  /** Decodes a message without any effect. Sparkplug's decoder has state, so its routes give no rows. */
-  unstoredRowsOf(message: BorrowedMessage, table: number): UnstoredRow[] {
+  /** Decodes a message without any effect. Sparkplug's decoder has state, so it needs a `trialDecoder`. */
+  unstoredRowsOf(message: BorrowedMessage, table: number, trial?: PayloadDecoder): UnstoredRow[] {
     const route = this.routeOf(message.topic, table);
-    if (route === undefined || route.decoder?.births !== undefined) return [];
+    const decoder = trial ?? route?.decoder;
+    if (route === undefined || decoder?.births !== undefined) return [];
     const copies = new IngestedCopies(this.provider, this.store, message, [], this.waiting);
-    copies.enter({ ...route, waitMs: undefined, noteWill: undefined });
+    copies.enter({ ...route, decoder, waitMs: undefined, noteWill: undefined });
     return copies.rows.filter((row) => row.kind === "ingest").map(({ message: row }) => ({
       topic: row.topic,
       receivedAt: toMilliseconds(row.timestamp),

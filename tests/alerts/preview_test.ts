@@ -24,9 +24,9 @@ const edit = async (server, change) =>
 const named = (all) => all.map(({ topic, by, value }) => JSON.stringify([topic, by, value])).sort();
 
 /** Saves the rule, compares it with its preview, removes it, and returns the preview. */
-async function compared(server: InProcessServer, rule) {
-  const preview = await server.answer(routeOf(rule));
-  await edit(server, { change: "add-rule", name: "r", rule });
+async function compared(server: InProcessServer, rule, asked = {}) {
+  const preview = await server.answer(routeOf({ ...rule, ...asked }));
+  await edit(server, { change: "add-rule", name: "r", rule, ...asked });
   const { devices } = await until(
     "the rule to read its table",
     async () =>
@@ -101,6 +101,42 @@ Deno.test("K23 a preview shows the devices and the alerts that the saved rule th
     { seed: seeded("previews").below(2 ** 31), numRuns: 40, endOnFailure: true },
   );
   assert.ok(firing > 10 && well > 10, `${firing} fire, and ${well} are well`);
+});
+
+Deno.test("K23 so it does for retained messages that came before the route", async () => {
+  await using server = await InProcessServer.start({ editsFile: "edits.yaml" });
+  const dated = { columns: { ts: "TIMESTAMP", id: "TEXT", v: "REAL", state: "TEXT" } };
+  const SAVES = fc.record({ retained: fc.boolean(), retention_period: oneOf("1h", "30d") });
+  let [run, firing, well] = [0, 0, 0];
+  const send = async ({ device, way, ...fields }, retain: boolean) => {
+    await server.time.pass(SECOND);
+    const ts = { late: server.now - HOUR, "in 2000": Date.UTC(2000, 0), undated: "?" }[way];
+    const payload = way === "empty" ? "" : JSON.stringify({ ts: ts ?? server.now, ...fields });
+    await server.publish([`t/${run}/${device}`, payload, { retain }]);
+  };
+  await fc.assert(
+    fc.asyncProperty(MESSAGES, RULES, SAVES, async ([live, ...earlier], rule, save) => {
+      const table = `t${++run}`;
+      for (const message of earlier.slice(1, 5)) await send(message, true);
+      server.time.passAtOnce(2 * HOUR);
+      await send(earlier[0], true);
+      const { retained, retention_period } = save;
+      const route = {
+        filter: `t/${run}/#`,
+        table,
+        retention_period,
+        ...rule.table === "dated" && dated,
+      };
+      await edit(server, { change: "add-route", route, retained });
+      await send(live, false);
+      const keys = { table, topic: `t/${run}/${rule.level}`, ...rule.naming, ...rule.condition };
+      const { total, meeting } = await compared(server, keys, { retained: true });
+      firing += meeting;
+      well += total - meeting;
+    }),
+    { seed: seeded("retained previews").below(2 ** 31), numRuns: 20, endOnFailure: true },
+  );
+  assert.ok(firing > 3 && well > 3, `${firing} fire, and ${well} are well`);
 });
 
 Deno.test("K23 so it does for a silence, and for the births and data of Sparkplug", async () => {

@@ -1,11 +1,13 @@
 /** Applies a rule to the stored rows as saving it would, but stores and publishes nothing. */
 import type { AlertRule } from "../../config/resolve/alerts.ts";
+import type { UnstoredRow } from "../../ingest/copies.ts";
 import type { TableWills } from "../../ingest/facts/known_wills.ts";
 import { filterOfSender } from "../../ingest/facts/sender_filter.ts";
 import { deviceKey, type DeviceName, type DeviceReading } from "../readings.ts";
 import type { RunningTime } from "../running_time.ts";
 import { lastReadings, type RowReader, storedDevices, storedTopics } from "../stored_rows.ts";
 import { TableRule } from "../table_rule.ts";
+import { UnstoredReadings } from "../unstored_readings.ts";
 import { watchedTopic } from "../watched_topic.ts";
 import { BoundedReader } from "./bounded_reader.ts";
 
@@ -20,6 +22,8 @@ const WITHOUT_EFFECT = {
 
 export interface PreviewSources {
   readonly store: RowReader;
+  /** The rows of messages that are newer than their topics' stored ones. */
+  readonly unstored: readonly UnstoredRow[];
   readonly wills: TableWills | undefined;
   readonly time: RunningTime;
   readonly isDismissed: (device: DeviceName) => boolean;
@@ -28,7 +32,7 @@ export interface PreviewSources {
 /** @throws StorageFailure */
 export async function judgeDraft(
   rule: AlertRule,
-  { store, wills, time, isDismissed }: PreviewSources,
+  { store, unstored, wills, time, isDismissed }: PreviewSources,
 ) {
   const reader = new BoundedReader(store);
   // The number of all topics decides how far back a saved rule reads.
@@ -52,14 +56,16 @@ export async function judgeDraft(
 
   const draft = new TableRule(rule, { ...WITHOUT_EFFECT, time });
   draft.judging = true;
-  draft.recall(new Map([...others, ...found]), isDismissed);
+  const newer = new UnstoredReadings(rule);
+  for (const row of unstored) newer.add(row);
+  draft.recall(newer.laidOver(new Map([...others, ...found])), isDismissed);
   draft.watch.tick();
   return {
     devices: [...draft.watch.devices.values()],
     /** Says how many readings of a device were found. */
     countOf: (device: DeviceName) => found.get(deviceKey(device))?.count ?? 1,
     /** Those that the rule sees, beginning with the one that has the newest row. */
-    topics: watched.map(({ topic }) => topic),
+    topics: [...new Set([...watched, ...unstored].map(({ topic }) => topic))],
     isComplete: !reader.isCut && (!lacksScan || hasAllListed) &&
       watched.length <= MOST_TOPICS && draft.crowdedAt === -Infinity,
   };

@@ -21,7 +21,9 @@ export interface MessageHolders {
  */
 export async function* heldMessages({ routes, retained }: MessageHolders, filter: string) {
   for (const channel of [undefined, ...new Set(routes.touched(filter))]) {
-    if (channel?.kind === "queue" || channel && routes.placement(channel.name)!.deadLetter) continue;
+    if (channel?.kind === "queue" || channel && routes.placement(channel.name)!.deadLetter) {
+      continue;
+    }
     const store = channel?.store ?? retained;
     const pages = store.kind === "latest" ? valuesIn(store, filter) : lastRecordsIn(store, filter);
     const isHeld = ({ topic, payload }: Message) =>

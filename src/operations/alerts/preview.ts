@@ -14,7 +14,8 @@ import type { Clock } from "../../platform/time/clock.ts";
 import { BadParameter } from "../tables/parameters.ts";
 import type { RulePreview } from "./answers.ts";
 import { deviceChoices } from "./choices.ts";
-import { lastMessagesAsRows, type VisitLastMessages } from "./last_messages.ts";
+import { lastMessagesAsRows, type VisibleMessages } from "./last_messages.ts";
+import { retainedRowsFor } from "./retained.ts";
 import { sampleOf } from "./sample.ts";
 
 const MOST_LISTED = 100;
@@ -32,12 +33,13 @@ export async function previewRule(
   table: IngestTable,
   query: URLSearchParams,
   { ingest, settings, alerts, clock }: PreviewDependencies,
-  lastMessages: VisitLastMessages,
+  { mayRead, visitLast }: VisibleMessages,
 ): Promise<RulePreview> {
   const began = clock.monotonic();
   const keys = new Map<string, string | string[]>(query).set("table", table.name);
   if (query.has("devices")) keys.set("devices", query.getAll("devices"));
   const wantsLast = keys.get("last_messages") === "true" && keys.delete("last_messages");
+  const withRetained = keys.get("retained") === "true" && keys.delete("retained");
   const isJudged = CONDITION_KEYS.some((key) => keys.has(key));
   // Until the form has a condition, one that passes over no reading finds the devices.
   if (!isJudged && keys.has("value")) keys.set("not_equals", "0");
@@ -46,9 +48,11 @@ export async function previewRule(
   if ("fault" in rule) throw new BadParameter(rule.fault);
   const reservation = reserveForAnswer(WORK_BYTES);
   try {
+    const retained = await retainedRowsFor(rule, ingest, withRetained ? mayRead : undefined);
     const pace = new Pace(clock);
     const sources: PreviewSources = {
       store: ingest.store,
+      unstored: retained.rows,
       wills: await ingest.wills?.located(table),
       time: alerts?.time ?? new RunningTime(clock),
       isDismissed: (device) => alerts?.tables.isDismissed(table.name, device) ?? false,
@@ -56,9 +60,10 @@ export async function previewRule(
     const stored = await judgeDraft(rule, sources);
     const hasRows = stored.topics.length > 0;
     const last = wantsLast && !hasRows && stored.isComplete && rule.condition.kind !== "silence"
-      ? await lastMessagesAsRows(rule, ingest, lastMessages, pace)
+      ? await lastMessagesAsRows(rule, ingest, visitLast, pace)
       : undefined;
-    const read = last ? { ...sources, store: last.store, wills: undefined } : sources;
+    const { rows: unstored, isCut } = last ?? retained;
+    const read = { ...sources, unstored };
     const judged = last ? await judgeDraft(rule, read) : stored;
     const { devices, topics, isComplete } = judged;
     const ofAll = rule.devices ? await judgeDraft({ ...rule, devices: undefined }, read) : judged;
@@ -75,12 +80,12 @@ export async function previewRule(
       total: listed.length,
       meeting: listed.filter(({ meets }) => meets).length,
       has_rows: hasRows,
-      complete: isComplete && !last?.isCut,
+      complete: isComplete && !isCut,
       choices: rule.by && deviceChoices(ofAll.devices, ofAll.countOf),
       unheard: rule.devices?.filter((name) =>
         !listed.some(({ by, received_at }) => by === name && received_at)
       ),
-      ...await sampleOf(read.store, rule, topics, pace),
+      ...await sampleOf(read.store, rule, topics, pace, unstored),
       took_ms: Math.round(clock.monotonic() - began),
     };
   } finally {

@@ -4,6 +4,7 @@ import { deviceKey } from "../../alerts/readings.ts";
 import { type RowReader, storedRow } from "../../alerts/stored_rows.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { type AlertRule, type RuleColumn, ruleColumn } from "../../config/resolve/alerts.ts";
+import type { UnstoredRow } from "../../ingest/copies.ts";
 import { hasNoPayloadColumns } from "../../ingest/queries/document_keys.ts";
 import type { Pace } from "../../platform/async/pace.ts";
 import { IMPORTED_ID, type IngestedRow } from "../../storage/contract/ingest.ts";
@@ -30,6 +31,7 @@ export async function sampleOf(
   rule: AlertRule,
   allTopics: readonly string[],
   pace: Pace,
+  unstored: readonly UnstoredRow[],
 ) {
   const place = store.tables.findIndex(({ name }) => name === rule.table);
   const table = store.tables[place];
@@ -46,7 +48,9 @@ export async function sampleOf(
   const seenPaths = new Set<string>();
   const readings: SampledReading[] = [];
   for (const topic of topics) {
-    for (const stored of (await store.query({ table: place, topic, conditions: [], limit })).rows) {
+    const { rows } = await store.query({ table: place, topic, conditions: [], limit });
+    const newer = unstored.filter((row) => row.topic === topic).reverse();
+    for (const stored of [...newer, ...rows].slice(0, limit)) {
       await pace.yieldIfDue();
       const row = storedRow(topic, stored.receivedAt, stored.messageId, stored.doc);
       const reading = row.readingFor(withoutBy);
@@ -76,7 +80,7 @@ function namingColumns(table: IngestTable, { value }: AlertRule): RuleColumn[] {
 
 /** Returns the keys without a column that are not in `seen`, and adds them there. */
 function newKeys(
-  { doc, isJson }: IngestedRow,
+  { doc, isJson }: Pick<IngestedRow, "doc" | "isJson">,
   table: IngestTable,
   seen: Set<string>,
 ): RuleColumn[] {

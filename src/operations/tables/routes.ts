@@ -26,7 +26,7 @@ import {
 } from "../../listeners/http/message.ts";
 import { Spool } from "../../listeners/http/spool.ts";
 import { MESSAGES } from "../../auth/scopes.ts";
-import type { VisitLastMessages } from "../alerts/last_messages.ts";
+import type { VisibleMessages } from "../alerts/last_messages.ts";
 import type { OperationsCall } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { DeviceList, parametersOfLast } from "./devices.ts";
@@ -90,12 +90,18 @@ export class TableRoutes {
   }
 
   /** The right to read a table does not cover messages that the table has not stored. */
-  #lastMessages({ request, caller }: OperationsCall): VisitLastMessages {
-    return async (each) => {
-      if (!this.actions.lookAtTopics(request, caller, MESSAGES)) return;
-      await this.topics?.visitLast((seen, atMs) => {
-        if (caller?.reads?.(seen.topic) ?? true) each(seen, atMs);
-      });
+  #visibleMessages({ request, caller }: OperationsCall): VisibleMessages {
+    let mayLook: boolean | undefined;
+    const mayRead = (topic: string) =>
+      (mayLook ??= this.actions.lookAtTopics(request, caller, MESSAGES)) &&
+      (caller?.reads?.(topic) ?? true);
+    return {
+      mayRead,
+      visitLast: async (each) => {
+        await this.topics?.visitLast((seen, atMs) => {
+          if (mayRead(seen.topic)) each(seen, atMs);
+        });
+      },
     };
   }
 
@@ -137,7 +143,7 @@ export class TableRoutes {
       const deps = { ingest, settings: this.settings(), alerts: this.alerts?.(), clock };
       return jsonResponse(
         200,
-        await previewRule(table, request.query, deps, this.#lastMessages(call)),
+        await previewRule(table, request.query, deps, this.#visibleMessages(call)),
       );
     }
     if (kind === "misfits") {

@@ -48,12 +48,15 @@ export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRo
         ? read(request.query)
         : gate.run(request, operator, async (logged) => {
           try {
-            const { delete_rows, retained = false, ...body } = await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
+            const { delete_rows, retained = false, ...body } =
+              await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
             const change = changeIn(body);
             describe(change, logged);
             if (retained !== false) {
               checkRetained(change, retained);
-              return list({ retained: await edits?.saveWithRetained(change, delete_rows === true) });
+              return list({
+                retained: await edits?.saveWithRetained(change, delete_rows === true),
+              });
             }
             await edits?.save(change, delete_rows === true);
             return list();

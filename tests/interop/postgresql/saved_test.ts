@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { hasHistory } from "../../compat/release.ts";
 import { playLife } from "../../operations/saved/life.ts";
+import { killDuringSave } from "../../operations/saved/retained.ts";
 import { SavingSite } from "../../operations/saved/site.ts";
 import { continueReleasedSite } from "../../operations/saved/upgrade.ts";
 import { serverOfFile } from "./support/server.ts";
@@ -15,6 +16,9 @@ Deno.test(
   { ignore: !hasHistory() },
   () => continueReleasedSite(server),
 );
+
+Deno.test("a save after a kill stores the other retained messages, and none twice", () =>
+  killDuringSave(server));
 
 Deno.test("a further column rewrites no table, and the devices are listed while it is filled", async () => {
   await using site = await SavingSite.start({ server });
