@@ -7,8 +7,9 @@
 
 plan_backup_folder() {
   case $BACKUP_DIR in *[[:cntrl:]]*) die "the name of the backup folder has a control character" ;; esac
-  locate_backup_folder "$BACKUP_DIR"
-  if [ -n "$backup_fault" ] && [ -n "$FROM" ]; then
+  backup_wish=$BACKUP_DIR
+  locate_backup_folder "$backup_wish"
+  if [ -n "$backup_fault" ] && [ -n "$FROM" ] && [ "$backup_wish" = "$(fact backup_dir "$WORK/from")" ]; then
     # A site must come back even from a disk that can take no new backups.
     note "" "Backups cannot go to $BACKUP_DIR_NOW, because $backup_fault."
     locate_backup_folder "$DEFAULT_BACKUP_DIR"
@@ -113,7 +114,7 @@ is_free_for_backups() {
   if is_sites_backup_dir "$(lasting_path "$1")"; then return 0; fi
   if [ "$(lasting_path "$1")" = "$(backup_dir_of_drop_in)" ]; then
     # An interrupted run has made the folder, or else a site that was removed.
-    ! holds_backups "$1"
+    if holds_backups "$1"; then return 1; fi
   else
     # An empty folder such as /srv must keep its owner.
     case ${1##*/} in saguin*) [ -z "$(ls -A "$1")" ] ;; *) return 1 ;; esac

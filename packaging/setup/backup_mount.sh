@@ -18,9 +18,11 @@ backup_drop_in() (
   # systemd makes a bind mount of a folder that is named here. One below the mount point would keep the
   # disk in use after umount.
   if is_extra_disk "$BACKUP_MOUNT"; then opened=$BACKUP_MOUNT; else opened=$BACKUP_DIR; fi
+  # Naming an automount would make the start wait for its disk.
+  if is_automount "$opened" && [ -n "${opened%/*}" ]; then opened=${opened%/*}; fi
   quoted=\"-$(say "$opened" | sed 's/[\\"]/\\&/g; s/%/%%/g')\"
   say "# saguin-setup writes this file." "# Backups go to \"$BACKUP_DIR\"." "[Service]"
-  case $opened in
+  case $opened/ in
   /home/* | /root/*)
     if is_extra_disk "$BACKUP_MOUNT"; then
       # BindPaths= would not follow the disk.
@@ -41,7 +43,7 @@ mount_backup_disk_when_plugged() (
   done
   is_extra_disk "$BACKUP_MOUNT" || exit 0
   uuid=$(disk_tag UUID "$BACKUP_MOUNT_NOW")
-  if [ -z "$uuid" ] || has_option noauto "$(fstab_options "$BACKUP_MOUNT")"; then exit 0; fi
+  [ -n "$uuid" ] || exit 0
   device=/etc/systemd/system/$(systemd-escape --path --suffix=device "/dev/disk/by-uuid/$uuid")
   mkdir -p "$device.d"
   say "# saguin-setup writes this file, so that the backup disk is mounted whenever it is plugged in." \
@@ -51,19 +53,28 @@ mount_backup_disk_when_plugged() (
 
 note_backup_mounting() (
   owner_options=uid=$SERVICE_USER,gid=$SERVICE_USER,umask=077
-  remount="sudo systemctl daemon-reload"
+  unmount='' remount="sudo systemctl daemon-reload"
   if [ "$BACKUP_READY" = no ]; then
     note "" "NO BACKUP IS MADE YET: the user $SERVICE_USER cannot write to the disk as it is mounted now."
-    remount="$remount && sudo umount $(shell_word "$BACKUP_MOUNT_NOW") && sudo mount $(shell_word "$BACKUP_MOUNT")"
+  fi
+  # The options that keep other users out take effect only with a new mount.
+  if [ "$BACKUP_READY" = no ] || lacks_modes "$BACKUP_MOUNT_NOW"; then
+    unmount="sudo umount $(shell_word "$BACKUP_MOUNT_NOW") && "
+    remount="$remount && sudo mount $(shell_word "$BACKUP_MOUNT")"
   fi
   if options=$(fstab_options "$BACKUP_MOUNT"); then
     if [ "$BACKUP_READY" = no ]; then
       ! lacks_modes "$BACKUP_MOUNT_NOW" || note "Give the line for $BACKUP_MOUNT in /etc/fstab the options $owner_options."
-      note "Mount the disk again:" "  $remount"
+      note "Mount the disk again:" "  $unmount$remount"
     fi
-    if ! is_extra_disk "$BACKUP_MOUNT" || has_option x-systemd.automount "$options"; then
+    if ! is_extra_disk "$BACKUP_MOUNT"; then
       exit 0
+    elif has_option x-systemd.automount "$options"; then
+      note "" "An automount can hold up the service's start while its disk is missing. In the line for $BACKUP_MOUNT" \
+        "in /etc/fstab, use nofail instead of x-systemd.automount and noauto."
     elif has_option noauto "$options"; then
+      # A disk's own device asks for the mount, but a share has none.
+      [ -z "$(disk_tag UUID "$BACKUP_MOUNT_NOW")" ] || exit 0
       note "" "$BACKUP_MOUNT is not mounted at boot. Replace noauto with nofail in its line in /etc/fstab."
     elif ! has_option nofail "$options"; then
       note "" "Add the option nofail to the line for $BACKUP_MOUNT in /etc/fstab, or the machine may not boot without that disk."
@@ -72,7 +83,7 @@ note_backup_mounting() (
     [ "$BACKUP_READY" = no ] || note ""
     if fstab_line=$(backup_fstab_line "$owner_options"); then
       note "The backup disk is not in /etc/fstab. To mount it at boot and whenever it is plugged in, type:" \
-        "  printf '\\n%s\\n' $(shell_word "$fstab_line") | sudo tee -a /etc/fstab" "  $remount"
+        "  ${unmount}printf '\\n%s\\n' $(shell_word "$fstab_line") | sudo tee -a /etc/fstab && $remount"
     else
       note "$BACKUP_MOUNT is not in /etc/fstab. Unless something else mounts it at boot, add it with the option nofail."
       ! lacks_modes "$BACKUP_MOUNT_NOW" || note "It also needs the options $owner_options."

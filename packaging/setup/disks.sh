@@ -14,6 +14,8 @@ mount_point_of() { nearest "$1" mountpoint -q; }
 # mounted COLUMN MOUNT-POINT. Of several mounts in one place, as with an automount, the last one counts.
 mounted() { findmnt --noheadings --raw --nofsroot --output "$1" --mountpoint "$2" | tail -n 1; }
 
+is_automount() { findmnt --types autofs --mountpoint "$1" >/dev/null; }
+
 fstab_options() { findmnt --fstab --first-only --noheadings --output OPTIONS --mountpoint "$1" 2>/dev/null; }
 
 # has_option NAME OPTIONS
