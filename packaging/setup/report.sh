@@ -12,10 +12,7 @@ report() {
     inspect_site
     report_site
   fi
-  if [ -s "$WORK/notes" ]; then
-    say ""
-    cat "$WORK/notes"
-  fi
+  if [ -s "$WORK/notes" ]; then say "" | cat -s - "$WORK/notes"; fi
 }
 
 report_line() { printf '  %-14s %s\n' "$1" "$2"; }

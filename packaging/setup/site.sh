@@ -92,8 +92,15 @@ draft_site() {
 }
 
 make_site() {
+  site_notes=$(wc -l <"$WORK/notes")
   if [ "$NEW_BACKUP_FOLDER" = yes ]; then make_backup_folder; fi
   if [ -n "$FROM" ]; then restore_site; fi
+  # A run that only finishes this one skips those two steps, but must still say what they found.
+  if [ "$NEW_BACKUP_FOLDER" = yes ]; then
+    tail -n "+$((site_notes + 1))" "$WORK/notes" | write_file "$PENDING/notes" root:root 600
+  elif [ -e "$PENDING/notes" ]; then
+    cat "$PENDING/notes" >>"$WORK/notes"
+  fi
   site_planned="$TLS $REMOTE_PAGE"
   if [ "$TLS" = yes ]; then make_certificates; fi
   if [ -e "$ETC/ca.pem" ] && [ -n "$BACKUP_DIR" ]; then copy_ca_to_backups; fi

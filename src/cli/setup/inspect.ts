@@ -20,6 +20,10 @@ const PACKAGE_FILES = new Set([
   "b3c90f9822db7b7b8acaddb4a24eb0331e999813fcdd6e065b1db072f443ae20",
 ]);
 
+export function isPackageFile(bytes: Uint8Array): boolean {
+  return PACKAGE_FILES.has(createHash("sha256").update(bytes).digest("hex"));
+}
+
 export async function inspectStep(
   [file, folder]: readonly string[],
   on: Dependencies,
@@ -35,7 +39,7 @@ export async function inspectStep(
   }
   if (!existsSync(file)) return 0;
   const bytes = on.options.readFile(file);
-  print("packaged", PACKAGE_FILES.has(createHash("sha256").update(bytes).digest("hex")));
+  print("packaged", isPackageFile(bytes));
   const loading = loadConfiguration(file, on.options);
   // The file may need the service's variables. The step `check` has them, and reports the errors.
   if ("findings" in loading) return 0;

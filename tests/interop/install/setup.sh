@@ -1,0 +1,6 @@
+#!/bin/sh
+# Puts in place what the tests of saguin-setup use.
+set -eu
+cd "$(dirname "$0")/../../.."
+
+tests/support/debian_packages.sh shellcheck iproute2 openssl adduser curl mosquitto mosquitto-clients
