@@ -57,8 +57,8 @@ Deno.test("folders and URLs stay text, and a later flag changes only its own lin
 Deno.test("a change that has no safe place is refused with its lines, without the URL", () => {
   const text =
     siteText(PLAIN).replace("    actions:", "    listen: {tcp: {address: 127.0.0.1:80}}\n$&") +
-    'bridges: {up: {peer: "tcp://127.0.0.1:1", topics: [{direction: out, filter: a}]}}\n';
-  assert.ok("configuration" in load(text));
+    'bridges: {up: {peer: "http://127.0.0.1:1", topics: [{direction: out, filter: a}]}}\n';
+  assert.equal(load(text).findings, undefined);
   assert.throws(
     () =>
       changedSite(text, PLAIN, { ...PLAIN, remotePage: true, phone: "http://127.0.0.1/x" }, load),

@@ -34,6 +34,7 @@ Deno.test("the package's file gives way only while it is unedited and nothing is
 
 Deno.test("the package takes over an archive's site, whose passwords outlast a purge", async () => {
   await using machine = await Machine.boot();
+  await machine.copyExecutable();
   const report = await setUp(machine);
   const pid = machine.read("/run/units/saguin.pid");
   await installPackage(machine);
@@ -46,6 +47,7 @@ Deno.test("the package takes over an archive's site, whose passwords outlast a p
 
 Deno.test("a site with its own unit, paths and variables is upgraded and otherwise left", async () => {
   await using machine = await Machine.boot();
+  await machine.copyExecutable();
   await installVersion(machine, "/usr/local/bin/saguin", "0.6.0");
   machine.write(
     "/etc/systemd/system/saguin.service",

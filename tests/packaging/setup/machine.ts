@@ -13,7 +13,7 @@ export const CLONE = Deno.realPathSync(fileURLToPath(new URL("../../../", import
 /** The unpacked archive, in a home folder that the service's user cannot enter. */
 export const DOWNLOAD = "/home/pi/down load";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin";
-/** A broker that runs from source keeps its compiled modules here, for all machines. */
+/** All machines share what the broker compiles or unpacks, which takes seconds. */
 const COMPILED = `${CLONE}/run/setup-modules`;
 const BUILT_AT = Date.parse("2025-01-01") / 1000;
 
@@ -42,9 +42,7 @@ export class Machine implements AsyncDisposable {
     await machine.run(
       `mkdir -p "$1" && chmod 700 /home/pi && cd "$1"
       cp "$2/packaging/systemd/saguin.service" "$2/packaging/cgroup.sh" "$2/packaging/saguin.yaml" .
-      if [ "$(head -c 2 "$3")" != '#!' ]; then cp "$3" saguin; else
-        printf '#!/bin/sh\\nDENO_DIR=/compiled/$(id -u) exec "%s" "$@"\\n' "$3" >saguin
-      fi
+      printf '#!/bin/sh\\nSAGUIN_CACHE=/compiled/cache DENO_DIR=/compiled/$(id -u) exec "%s" "$@"\\n' "$3" >saguin
       chmod 700 saguin`,
       DOWNLOAD,
       CLONE,
@@ -52,6 +50,12 @@ export class Machine implements AsyncDisposable {
     );
     machine.write(`${DOWNLOAD}/saguin-setup`, setupScript(BUILT_AT), 0o700);
     return machine;
+  }
+
+  /** Gives the archive the built executable itself, which then unpacks inside the machine. */
+  async copyExecutable(): Promise<void> {
+    const script = `[ "$(head -c 2 "$1")" = '#!' ] || cp "$1" "$2/saguin"`;
+    await this.run(script, Deno.realPathSync(executable()), DOWNLOAD);
   }
 
   /** The path by which the test reaches a file of the machine. */

@@ -56,7 +56,7 @@ daemon-reload: | reset-failed:) ;;
 cat:) [ -n "$file" ] && text ;;
 show:FragmentPath) echo "$file" ;;
 show:MainPID) if running; then cat "$state.pid"; else echo 0; fi ;;
-enable:) mkdir -p "${link%/*}" && ln -sf "$file" "$link" ;;
+enable: | preset:) mkdir -p "${link%/*}" && ln -sf "$file" "$link" ;;
 disable:) rm -f "$link" ;;
 is-enabled:) if [ -L "$link" ]; then echo enabled; else echo disabled && exit 1; fi ;;
 is-active:) running ;;
