@@ -27,12 +27,13 @@ export class SmallDisk implements AsyncDisposable {
     return ["nsenter", "-t", `${this.holder.pid}`, "-U", "-m", "--preserve-credentials", program];
   }
 
-  #outside(name: string): string {
+  /** Returns the path at which the test's own process sees a file of the disk. */
+  outside(name: string): string {
     return `/proc/${this.holder.pid}/root${this.path}/${name}`;
   }
 
   sizeOf(name: string): number {
-    return Deno.statSync(this.#outside(name)).size;
+    return Deno.statSync(this.outside(name)).size;
   }
 
   resize(size: string): void {
@@ -43,7 +44,7 @@ export class SmallDisk implements AsyncDisposable {
 
   /** Takes all the space that is free now. */
   fillOnce(): void {
-    using file = Deno.openSync(this.#outside("other.log"), { create: true, append: true });
+    using file = Deno.openSync(this.outside("other.log"), { create: true, append: true });
     assert.throws(() => {
       for (const piece = new Uint8Array(64 * 1024);;) file.writeSync(piece);
     }, /No space left/);
@@ -57,7 +58,7 @@ export class SmallDisk implements AsyncDisposable {
 
   empty(): void {
     clearInterval(this.#filling);
-    Deno.removeSync(this.#outside("other.log"));
+    Deno.removeSync(this.outside("other.log"));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

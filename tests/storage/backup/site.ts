@@ -35,7 +35,7 @@ export class BackedUpSite extends InProcessServer {
     Deno.mkdirSync(this.folder);
     this.configure({
       providerKeys: `backup_dir: ${this.folder}\nbackup_interval: 1d\nbackup_keep: 2\n` +
-        "backup_check: pages\non_damage: salvage_or_reset",
+        "backup_check: pages\non_damage: salvage_or_reset\n" + (options.providerKeys ?? ""),
     });
   }
 
@@ -43,22 +43,27 @@ export class BackedUpSite extends InProcessServer {
     return Array.from(Deno.readDirSync(this.folder), ({ name }) => name).sort();
   }
 
+  /** Returns names such as `1.db` and `1.files`. */
+  numbers(): string {
+    return this.backups().map((name) => name.replace(/^store-0*|-\w+Z/g, "")).join(" ");
+  }
+
   logged(message: string): number {
     return this.log.lines.filter(({ msg }) => msg === message).length;
   }
 
   /** Lets time pass, and waits for the backup that is then due. */
-  async nextBackup(afterMs = DAY): Promise<void> {
+  async nextBackup(afterMs = DAY, failures = 0): Promise<void> {
     const before = this.logged("made a backup");
     await this.time.leap(afterMs);
     await this.eventually("a backup", () => this.logged("made a backup") > before);
-    assert.equal(this.logged("a scheduled backup failed"), 0);
+    assert.equal(this.logged("a scheduled backup failed"), failures);
   }
 
   /** Moves the clock while it waits. */
-  eventually<T>(what: string, find: () => T | Promise<T>) {
+  eventually<T>(what: string, find: () => T | Promise<T>, stepMs = SECOND) {
     return until(what, async () => {
-      await this.time.leap(SECOND);
+      await this.time.leap(stepMs);
       return await find();
     });
   }
