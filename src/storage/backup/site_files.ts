@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { basename, dirname } from "node:path/posix";
 import { readNamedFile, syncDirectory } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
+import { visible } from "../../platform/text/visible.ts";
 import { count, fields, listOf, type Shaped, text, where } from "../notes/shapes.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { FILES } from "./names.ts";
@@ -37,6 +38,7 @@ const isManifest = fields({
     path: where(text, (path) => path.startsWith("/")),
     sha256: text,
   })),
+  sha256: text,
 });
 
 export type SiteManifest = Shaped<typeof isManifest>;
@@ -47,19 +49,22 @@ export function filesFolderOf(backup: string): string {
 }
 
 export function manifestOf(files: readonly SiteFile[]): SiteManifest {
-  return {
-    format: FORMAT,
-    files: files.map(({ role, path, bytes }, i) => ({
-      // FAT ignores case, drops a last dot, and refuses many characters.
-      name: `${i + 1}-${basename(path).slice(-100).replace(/[^\w.-]|\.$/g, "_")}`,
-      role,
-      path,
-      sha256: sha256Of(bytes),
-    })),
-  };
+  const entries = files.map(({ role, path, bytes }, i) => ({
+    // FAT ignores case, drops a last dot, and refuses many characters.
+    name: `${i + 1}-${basename(path).slice(-100).replace(/[^\w.-]|\.$/g, "_")}`,
+    role,
+    path,
+    sha256: sha256Of(bytes),
+  }));
+  return { format: FORMAT, files: entries, sha256: sha256OfEntries(entries) };
 }
 
-function sha256Of(bytes: Uint8Array): string {
+/** A garbled role or path would otherwise bring a sound copy back as the wrong file. */
+function sha256OfEntries(entries: SiteManifest["files"]): string {
+  return sha256Of(JSON.stringify(entries.map(({ role, path }) => [role, path])));
+}
+
+function sha256Of(bytes: Uint8Array | string): string {
   return createHash("sha256").update(bytes).digest("hex");
 }
 
@@ -108,12 +113,13 @@ function readManifest(path: string): SiteManifest {
   try {
     read = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
   } catch (error) {
-    throw new Error(`${path} is not JSON in UTF-8: ${errorText(error)}`, { cause: error });
+    throw new Error(`${path} is not JSON in UTF-8: ${visible(errorText(error))}`, { cause: error });
   }
   if (hasFormat(read) && read.format > FORMAT) {
     throw new NewerManifest(`${path} has format ${read.format}, which needs a newer saguin`);
   }
   if (!isManifest(read)) throw new Error(`${path} is damaged: a value is missing or garbled`);
+  if (sha256OfEntries(read.files) !== read.sha256) throw new Error(`${path} fails its checksum`);
   return read;
 }
 

@@ -155,6 +155,7 @@ Deno.test("damaged files, links and names outside the folder are refused", () =>
     ["/1-key", link, /1-key is no plain file/],
     ["", link, /is no folder/],
     ["/manifest.json", edit("1-key", "../set/1-key"), /is damaged/],
+    ["/manifest.json", edit("/a/", "/c/"), /json fails its checksum/],
     ["/manifest.json", edit("]", ""), /is not JSON/],
     ["/manifest.json", edit("1", "2"), /needs a newer saguin/],
   ];
