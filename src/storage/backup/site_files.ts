@@ -73,14 +73,18 @@ export function writeSiteFiles(folder: string, files: readonly SiteFile[]): void
   const partial = folder + PARTIAL;
   const manifest = manifestOf(files);
   Deno.mkdirSync(partial, { mode: 0o700 });
+  let made = partial;
   try {
     manifest.files.forEach(({ name }, i) => writePrivate(`${partial}/${name}`, files[i].bytes));
     const json = JSON.stringify(manifest, undefined, 2) + "\n";
     writePrivate(`${partial}/${MANIFEST}`, new TextEncoder().encode(json));
     syncDirectory(partial);
     Deno.renameSync(partial, folder);
+    made = folder;
+    // Older files are deleted next, and a FUSE driver for FAT can empty a folder that it renames.
+    readSiteFiles(folder);
   } catch (error) {
-    Deno.removeSync(partial, { recursive: true });
+    Deno.removeSync(made, { recursive: true });
     throw error;
   }
   syncDirectory(dirname(folder));

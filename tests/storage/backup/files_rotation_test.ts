@@ -128,6 +128,15 @@ Deno.test("files without a database go once newer ones exist, and other folders 
   assert.equal(folder.numbers, "ca 3.db 3.files other-000001.files");
 });
 
+Deno.test("files that cannot be read back do not replace the older ones", async () => {
+  using folder = new Folder();
+  const { file } = await folder.backUp();
+  const copy = file.replace(/1(-\w+)\.db$/, "2$1.files.partial/1-key");
+  using _ = watchingSteps((step) => step === "rename" && Deno.truncateSync(copy));
+  assert.match((await folder.backUp()).filesError, /fails its checksum/);
+  assert.equal(folder.numbers, "1.db 1.files 2.db");
+});
+
 Deno.test("the last backup with files is the last to make room", () => {
   const all = [1, 2, 3].map((sequence) => ({ sequence, database: "a", hasFiles: sequence === 1 }));
   assert.deepEqual(expendable(all, 1), [all[1], all[0]]);
