@@ -1,24 +1,12 @@
-// Says who receives alerts, sends them a test, and shows the lines that bring alerts to a phone.
+// Says who receives alerts, and sends them a test.
 import type { AlertReceiver, AlertsStatus } from "../../src/operations/alerts/answers.ts";
 import { ALERT_TEST } from "../../src/topics/filter.ts";
-import { closedButton, code, DELETING, howToReload, startWithFile, steps } from "../closed.ts";
-import { snippet } from "../dialogs.ts";
+import { closedButton, code, DELETING } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { exact } from "../figures.ts";
 import { ask, type Feed, feed, type RouteError, state } from "../state.ts";
 import { ago, badge, waiting } from "../table.ts";
-
-/** Whoever knows a topic of ntfy can read it, so the page makes one up. */
-const NTFY_TOPIC = `saguin-${crypto.getRandomValues(new BigUint64Array(1))[0].toString(36)}`;
-
-const PHONE = `    peer: "https://ntfy.sh/${NTFY_TOPIC}?tpl=1&m={{.text}}"
-    format: raw
-    max_publish_rate: 1
-    send_existing_values: true
-    keep: 16MiB
-    topics:
-      - {direction: out, filter: "$SYS/alerts/#"}
-`;
+import { phoneLines } from "./phone_lines.ts";
 
 const OUTCOMES = {
   waiting: ["has not taken the test yet", "warn"],
@@ -69,44 +57,12 @@ function receiverLine({ kind, name, connected, test }: AlertReceiver): Content {
   );
 }
 
-/** A file can have each key only once, so the lines for a key that it has go below that key. */
-function howToAdd(phone: string | undefined, needsBroker: boolean): Content {
-  const needsPhone = phone !== undefined;
-  const { files, bridges, alert_rules, config_file } = state.me;
-  const file = files ? code(files.configuration) : "the configuration file";
-  const parts = [
-    ...needsPhone ? [{ key: "bridges", lines: `  ${phone}:\n${PHONE}`, isThere: bridges }] : [],
-    ...needsBroker ? [{ key: "alerts", lines: "  broker: true\n", isThere: !!alert_rules }] : [],
-  ];
-  const atEnd = parts.map(({ key, lines, isThere }) => isThere ? "" : `${key}:\n${lines}`).join("");
-  return steps(
-    needsPhone && ["Install the app ntfy, and subscribe to the topic ", code(NTFY_TOPIC), "."],
-    ...parts.map(({ key, lines, isThere }) =>
-      isThere &&
-      [
-        "Write this under ",
-        code(key),
-        " in ",
-        file,
-        ", indented like the keys there.",
-        snippet(lines),
-      ]
-    ),
-    atEnd !== "" && ["Add these lines at the end of ", file, ".", snippet(atEnd)],
-    config_file ? howToReload() : startWithFile(),
-  );
-}
-
 /** @param rule the name of the rule that has just been saved */
 export function alertReceivers(rule?: string): Content {
   const answer = alertsStatusFeed();
   if (!answer.body) return waiting(answer);
   const { enabled, broker, rules, receivers, receivers_total: total } = answer.body;
   const isReceived = rules.find(({ name }) => name === rule)?.is_received ?? total > 0;
-  // A subscriber that is away may be a forgotten session.
-  const needsPhone = rules.some(({ is_received }) => !is_received) ||
-    !receivers.some(({ kind, connected }) => connected || kind !== "subscriber");
-  const phone = receivers.some(({ name }) => name === "phone") ? "all_alerts" : "phone";
   return h(
     "div",
     { key: "receivers", id: "alert-receivers" },
@@ -134,7 +90,6 @@ export function alertReceivers(rule?: string): Content {
         code("alerts.broker"),
         ", the broker's own problems raise no alert, so a full disk reaches no phone.",
       ),
-    needsPhone && h("h3", null, "To get alerts on a phone"),
-    (needsPhone || !broker) && howToAdd(needsPhone ? phone : undefined, !broker),
+    phoneLines(answer.body),
   );
 }

@@ -178,6 +178,8 @@ paths:
       description: >-
         It needs no scope of its own. An operator gets the rules of the tables that it may read. Receivers have names and reasons only
         with the scope /v1/operations/bridges or, for subscribers, /v1/operations/sessions.
+      parameters:
+        - {name: phone, in: query, description: "With true, the answer has phone. The broker makes its topic when it is first shown.", schema: {type: boolean}}
       responses:
         "200": {$ref: "#/components/responses/AlertsStatus"}
         "4XX": {$ref: "#/components/responses/Refused"}
@@ -2841,6 +2843,17 @@ components:
                       description: The outcome is sent at QoS 0, and unmatched if no filter of the receiver takes the test.
                       properties: {outcome: {type: string, enum: [waiting, taken, sent, dropped, unmatched]}, reason: {type: string}}
               receivers_total: {type: integer}
+              is_forwarded: {type: boolean, description: Whether webhooks or bridges take the alerts of every rule.}
+              phone:
+                type: object
+                properties:
+                  topic: {type: [string, "null"], description: The topic of ntfy. It needs the same rights as deleting data.}
+                  free_name: {type: string, description: A name that no bridge has.}
+                  configured:
+                    type: object
+                    description: The webhook that already posts to ntfy, and whether its server is ntfy.sh.
+                    properties: {name: {type: [string, "null"]}, is_public: {type: boolean}}
+                  is_stored: {type: boolean, description: It is false while storage fails to keep the broker's own topic.}
               tested_at: {type: [string, "null"], description: The time of a test in the last ten minutes.}
               took_ms: {type: number}
     Saved:

@@ -81,7 +81,7 @@ export class Dashboard {
     this.behind = new RecordsBehind(broker);
     this.#values = new ValueCounts(broker);
     this.#losses = new RecentCounts(broker.context.clock);
-    this.history = new History(broker.context, this.#mostLasting(), () => {
+    this.history = new History(broker.context, this.mostLasting(), () => {
       this.changed();
       // The list dates storage errors by when it is read.
       deps.problems.read();
@@ -89,7 +89,7 @@ export class Dashboard {
     });
   }
 
-  #mostLasting(): Provider {
+  mostLasting(): Provider {
     const { broker: { providers }, configuration } = this.deps;
     const all = [providers.get(configuration.session.storage)!, ...providers.values()];
     return all.find(({ kind }) => kind !== "memory") ??

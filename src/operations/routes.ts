@@ -105,7 +105,9 @@ export function routesOf(
   };
   let ofAlerts: Promise<AlertRoutes> | undefined;
   const alertRoutes = () =>
-    ofAlerts ??= import("./alerts/routes.ts").then(({ AlertRoutes }) => new AlertRoutes(deps));
+    ofAlerts ??= import("./alerts/routes.ts").then(({ AlertRoutes }) =>
+      new AlertRoutes(deps, dashboard.mostLasting())
+    );
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>
@@ -138,7 +140,13 @@ export function routesOf(
         return jsonResponse(200, { alerts });
       },
     ),
-    listing("alerts/status", async ({ caller }) => (await alertRoutes()).status(caller)),
+    listing("alerts/status", async ({ caller, operator, request: { query } }) => {
+      const maySave = operator !== undefined && actions.isOnFor(operator);
+      return (await alertRoutes()).status(
+        caller,
+        query.has("phone", "true") ? { maySave } : undefined,
+      );
+    }),
     ["/v1/operations/alerts/test", {
       methods: ["POST"],
       answer: ({ request, operator, caller }) =>

@@ -74,6 +74,7 @@ Deno.test("receivers are named only with the scopes of their lists, and a test n
   assert.deepEqual(await seenBy("operator"), ["webhook phone", "subscriber panel", true, false]);
   assert.deepEqual(await seenBy("bridges"), ["webhook phone", "subscriber null"]);
   assert.deepEqual(await seenBy("sessions"), ["webhook null", "subscriber panel"]);
+  assert.equal((await server.answer("alerts/status")).is_forwarded, false);
   assert.equal((await server.request("alerts/test", "POST", "bridges")).status, 403);
 });
 
@@ -152,4 +153,39 @@ Deno.test("K24 a refused test expires, also in a channel", async () => {
     const [{ unsent, parked_topics }] = (await server.answer("bridges")).bridges;
     return unsent.expired === 1 && parked_topics === 0;
   });
+});
+
+Deno.test("a subscriber whom the ACL denies the alerts is no receiver, and none forwards them", async () => {
+  await using server = new InProcessServer({
+    ingest: "routes: [{filter: t/+, table: t}]",
+    more: ALERTS,
+  });
+  const file = `${server.place.directory}/acl.yaml`;
+  const allow = (topic: string) =>
+    Deno.writeTextFileSync(
+      file,
+      `roles: {viewer: [{topic: "${topic}", allow: [read]}]}\nanonymous: [viewer]\n`,
+    );
+  allow("$SYS/#");
+  const users = `${server.place.directory}/users`;
+  Deno.writeTextFileSync(users, `guard:${cheapHash("secret")}\n`, { mode: 0o600 });
+  server.configure({ mqtt: `acl_file: ${file}\npassword_file: ${users}\nallow_anonymous: true` });
+  await server.start();
+  using explorer = await WireClient.connected(server.port);
+  await subscribed(explorer, "$SYS/#");
+  for (
+    const [topic, total, received] of [["$SYS/#", 1, [true, true]], ["$SYS/alerts/hot/#", 1, [
+      true,
+      false,
+    ]], ["$SYS/broker/#", 0, [false, false]]]
+  ) {
+    allow(topic);
+    await server.reload({});
+    const { receivers_total, rules, is_forwarded } = await server.answer("alerts/status");
+    assert.deepEqual([receivers_total, rules.map(({ is_received }) => is_received), is_forwarded], [
+      total,
+      received,
+      false,
+    ]);
+  }
 });

@@ -50,6 +50,12 @@ export async function walkToAlerts(t: Deno.TestContext, names: readonly string[]
     await browser.click("#send-test");
     const shown = await browser.until("#alert-receivers", "The webhook phone took the test");
     assert.doesNotMatch(shown, /full disk|127.0.0.1/);
+    assert.doesNotMatch(shown, /subscribe/);
+    await browser.click("#phone-lines summary");
+    await browser.until(
+      "#phone-lines",
+      `already posts[^]*${/saguin-\w+/.exec(lines)![0]}[^]*phone_2:`,
+    );
     assert.deepEqual(told().map(({ state }) => state), ["test"]);
   });
 

@@ -66,6 +66,18 @@ export interface AlertReceiver {
   };
 }
 
+/** What the lines for a phone need. */
+export interface PhoneOffer {
+  /** Null if the caller may not see it, or if storage cannot be read. */
+  readonly topic: string | null;
+  /** A name that no bridge has. */
+  readonly free_name: string;
+  /** The webhook that already posts to ntfy, and whether its server is ntfy.sh. */
+  readonly configured?: { readonly name: string | null; readonly is_public: boolean };
+  /** False while storage fails to keep the broker's own topic. */
+  readonly is_stored?: boolean;
+}
+
 export interface AlertsStatus {
   readonly enabled: boolean;
   /** The setting `alerts.broker`. */
@@ -74,6 +86,9 @@ export interface AlertsStatus {
   /** The first of `receivers_total`. */
   readonly receivers: readonly AlertReceiver[];
   readonly receivers_total: number;
+  /** True if webhooks or bridges take the alerts of every rule. A subscriber may be just a viewer. */
+  readonly is_forwarded: boolean;
+  readonly phone?: PhoneOffer;
   readonly tested_at: string | null;
   readonly took_ms: number;
 }

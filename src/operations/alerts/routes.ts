@@ -6,20 +6,32 @@ import { scopesAllow } from "../../auth/scopes.ts";
 import { BROKER_RULE } from "../../config/checks/alerts.ts";
 import type { Settings } from "../../config/settings.ts";
 import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
+import type { Provider } from "../../storage/contract.ts";
 import { ALERTS } from "../../topics/filter.ts";
 import type { Caller } from "../access.ts";
 import type { DashboardDependencies } from "../dashboard.ts";
 import type { AlertReceiver, AlertsStatus, RuleStatus } from "./answers.ts";
+import { PhoneTopic } from "./phone.ts";
 import { receives, systemSubscribers, type TopicReader } from "./receivers.ts";
 
 const MOST_LISTED = 50;
 
 export class AlertRoutes {
+  readonly #phone: PhoneTopic;
   #lastTest: { readonly at: string; readonly endsAt: number } | undefined;
 
-  constructor(private readonly deps: DashboardDependencies & { settings(): Settings }) {}
+  constructor(
+    private readonly deps: DashboardDependencies & { settings(): Settings },
+    provider: Provider,
+  ) {
+    this.#phone = new PhoneTopic(deps.broker.context, provider);
+  }
 
-  async status(caller: Caller | undefined): Promise<HttpResponse> {
+  /** @param phone set if the answer is to have what the lines for a phone need */
+  async status(
+    caller: Caller | undefined,
+    phone?: { readonly maySave: boolean },
+  ): Promise<HttpResponse> {
     const { broker, broker: { context: { clock } }, outbound, settings } = this.deps;
     const began = clock.monotonic();
     const tables = this.deps.alerts?.()?.tables;
@@ -40,6 +52,7 @@ export class AlertRoutes {
         test: test && traced && { ...traced, reason },
       };
     };
+    const bridges = readers.filter(({ kind }) => kind !== "subscriber");
     const block = settings().blocks.get("alerts");
     const status: AlertsStatus = {
       enabled: block !== undefined,
@@ -49,6 +62,10 @@ export class AlertRoutes {
       ),
       receivers: readers.slice(0, MOST_LISTED).map(shown),
       receivers_total: readers.length,
+      is_forwarded: bridges.length > 0 &&
+        rules.every((rule) => bridges.some((bridge) => receives(bridge, alertFilterOf(rule)))),
+      phone: phone &&
+        await this.#phone.offer(settings(), bridges.map(({ name }) => name), phone.maySave),
       tested_at: test?.at ?? null,
       took_ms: Math.round(clock.monotonic() - began),
     };

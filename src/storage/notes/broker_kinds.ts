@@ -223,6 +223,14 @@ export const IMPORTED_OFFSETS = noteKind({
   effect: "a session starts anew if retention deletes imported records before it has read them",
 });
 
+/** The topic of ntfy that the page offers until the configuration has one. */
+export const PHONE_TOPIC = noteKind({
+  store: OPERATIONS_NOTES,
+  topics: /^phone$/,
+  shape: where(text, (topic) => /^saguin-[\da-f]{20}$/.test(topic)),
+  effect: "the page offers another topic for a phone",
+});
+
 export const METRIC_HISTORY = noteKind({
   store: OPERATIONS_NOTES,
   topics: /^history\//,

@@ -195,6 +195,7 @@ export const SAMPLES: readonly Sample[] = [
     endsAt: MS,
   }),
   samples(broker.TOLD_ABSENCES, "losses/absent", ["c2FndWlu"]),
+  samples(broker.PHONE_TOPIC, "phone", "saguin-0123456789abcdef0123"),
   samples(broker.METRIC_HISTORY, "history/c2F", {
     agesMs: [60_000, 0],
     series: { a: [null, 1.5] },
