@@ -134,7 +134,7 @@ export class TableRule {
       if (!this.isSilence) this.take(row, { relayed: false });
       else if (reading.role !== "will") {
         this.matched = true;
-        const device = watch.find(reading) ?? this.#admit(reading);
+        const device = this.#deviceOf(reading, watch.find(reading));
         if (device !== undefined) recallDevice(this, device, reading, this.deps.time);
       }
     }

@@ -161,3 +161,19 @@ Deno.test("hundreds of neighbours take no place in a rule, and hide no device in
   );
   assert.deepEqual([total, meeting, unheard, choices], [1, 0, ["943"], all.choices]);
 });
+
+Deno.test("a retained message that a saved route stores ends the wait for its listed device", async () => {
+  await using server = await start();
+  const addRoute = (filter) =>
+    server.status("POST", "/v1/operations/edits", {
+      change: "add-route",
+      route: { filter, table: "saved" },
+      retained: true,
+    });
+  await server.publish(["barn/pi", { id: 1 }, { retain: true }]);
+  await addRoute("shed/pi");
+  await edit(server, { change: "add-rule", rule: { ...SILENT, table: "saved", devices: [1] } });
+  await addRoute("barn/pi");
+  await until("its row", async () => (await server.answer("alerts/status")).rules[0].last_reading);
+  assert.deepEqual(await firingAfter(server, 12), ["r barn/pi 1"]);
+});
