@@ -7,7 +7,7 @@ import {
   soundsLikeState,
 } from "../../src/operations/topics/measurements.ts";
 import { isSameField, visitValues } from "../../src/operations/topics/values.ts";
-import { errorText } from "../closed.ts";
+import { code, errorText } from "../closed.ts";
 import {
   actionButton,
   exportButton,
@@ -58,6 +58,7 @@ interface Topic extends TopicFields, OfferedTopic {
   readonly has_history: boolean;
   readonly publishable: boolean;
   readonly has_retained: boolean;
+  readonly omits_amqp?: true;
   readonly message: TopicMessage | null;
 }
 
@@ -477,6 +478,20 @@ function offerFor(topic: Topic, lacking: string | undefined): Content {
   return lacking !== undefined && maySave() && keepHistory(topic, lacking);
 }
 
+function amqpNote(): Content {
+  return h(
+    "section.panel.advice",
+    { key: "omits-amqp", id: "omits-amqp" },
+    h(
+      "p",
+      null,
+      "This topic has an AMQP sender. Tables do not store its messages, and alerts do not see them. ",
+      ["To change that, set ", code("ingest.include_amqp"), " to ", code("true")],
+      ", and restart the broker.",
+    ),
+  );
+}
+
 export function topicView(topic: string): Content {
   const answer = feed<Topic>(`topic ${topic}`, lastMessageRoute(topic), {
     everyMs: 1_000,
@@ -495,6 +510,7 @@ export function topicView(topic: string): Content {
     ], body && buttons(body)),
     !body && waiting(answer),
     body && lastMessage(body),
+    body?.omits_amqp && amqpNote(),
     plot,
     !stored && offer,
     rows,

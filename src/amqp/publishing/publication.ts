@@ -115,6 +115,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     return this.host.provider;
   }
 
+  get isAmqp(): true {
+    return true;
+  }
+
   /** A queue counts even if it was too full to accept the message. */
   get routed(): boolean {
     return this.entered || this.takenElsewhere || this.#full !== undefined;

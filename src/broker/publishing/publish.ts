@@ -69,7 +69,7 @@ export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
 
 /** Is told of each accepted publish. */
 interface PublishObserver {
-  readonly published: (message: AcceptedMessage, clientId: string) => void;
+  readonly published: (message: AcceptedMessage, clientId: string, isAmqp?: boolean) => void;
 }
 
 /** Retains a certificate of each Sparkplug birth. */
@@ -344,7 +344,7 @@ export class Publisher implements Pipeline {
     const { message, channel, subscribers, groups, copies } = accepted;
     const { withheld } = callback;
     if (!withheld?.mayInclude(message.topic) && this.direct.take(accepted, callback, token)) {
-      this.#observer?.published(message, message.clientId);
+      this.#observer?.published(message, message.clientId, callback.isAmqp);
       return { overloaded: undefined, fanOut: subscribers.length, payloadFree: true };
     }
     if (withheld && this.#holdsBack(accepted, callback, token)) return NO_BACKPRESSURE;
@@ -445,7 +445,7 @@ export class Publisher implements Pipeline {
     else channel.published++;
     if (message.retain && channel?.kind === "append") channel.storedRetained(message.topic);
     if (setsValue(channel, message.retain) && !callback.retrying) this.valueStored?.(message.topic);
-    this.#observer?.published(message, clientId);
+    this.#observer?.published(message, clientId, callback.isAmqp);
     const { withheld } = callback;
     callback.answered(token, withheld && this.#overtakingValue(withheld, channel, message));
   }

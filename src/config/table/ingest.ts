@@ -33,6 +33,7 @@ export const INGEST_KEYS = [
     path: "ingest.include_amqp",
     kind: flag,
     default: "false",
+    default2027: "true",
     doc: "Whether the tables also get messages that AMQP clients publish to MQTT topics through " +
       "the `amq.topic` exchange.",
   },

@@ -195,6 +195,16 @@ export class TopicRequest {
     return isCut ? { ...last, payload: last.payload.subarray(0, PREVIEW_BYTES) } : last;
   }
 
+  /** True if the topic has an AMQP sender, whose messages no table would store. */
+  get #omitsAmqp(): boolean {
+    const { seen, settings } = this;
+    if (!seen.topics.get(this.#topic)?.hasAmqpSender || this.#channel?.kind === "queue") {
+      return false;
+    }
+    // The first save adds the section, with the defaults of the file.
+    return !(settings.blocks.get("ingest")?.flag("include_amqp") ?? settings.text("defaults"));
+  }
+
   async #message(): Promise<HttpResponse> {
     const began = this.broker.context.clock.monotonic();
     const channel = this.#channel;
@@ -212,6 +222,7 @@ export class TopicRequest {
       channel_type: channel?.kind ?? null,
       ...channel?.kind === "queue" ? { tables: [], has_history: false } : this.#tables(last),
       publishable: kind !== "refused" && kind !== "control",
+      ...this.#omitsAmqp && { omits_amqp: true },
       has_retained: hasValue,
       messages,
       kinds: this.seen.kinds(this.#topic),

@@ -47,6 +47,8 @@ export class SeenTopic {
   retain = false;
   /** The client id of the last publisher. Empty if that was not an MQTT client. */
   publisher = "";
+  /** True once an AMQP client has published on the topic. */
+  hasAmqpSender = false;
   /** Counts since the start, in the minute of the last message, and in the minute before that. */
   messages = 0;
   inMinute = 0;
@@ -146,7 +148,11 @@ export class SeenTopics {
     if (isWhole && at - this.#watchedAt < VIEWED_SECONDS) this.#earlier.add(seen);
   }
 
-  published(message: AcceptedMessage & { timestamp?: Nanoseconds }, clientId: string): void {
+  published(
+    message: AcceptedMessage & { timestamp?: Nanoseconds },
+    clientId: string,
+    isAmqp = false,
+  ): void {
     const { topic, payload, qos, retain, timestamp } = message;
     const known = this.topics.get(topic);
     // Presence has three topics for each client, which would leave no room for those of users.
@@ -170,6 +176,7 @@ export class SeenTopics {
     seen.qos = qos;
     seen.retain = retain;
     seen.publisher = clientId;
+    seen.hasAmqpSender ||= isAmqp;
     this.#copy(seen, payload);
   }
 
