@@ -14,6 +14,7 @@ import { memory } from "../platform/memory/account.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { ALERTS } from "../topics/filter.ts";
+import { tableOfSubject } from "./conditions.ts";
 import { deviceBytes, type DeviceNote, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
 import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
@@ -159,6 +160,10 @@ export class Alerts {
   }
 
   get watches(): RuleWatch[] {
+    return [...this.#inForce, ...this.tables.suspended.watches];
+  }
+
+  get #inForce(): RuleWatch[] {
     return [...Array.from(this.tables.all, ({ watch }) => watch), ...this.#own ? [this.#own] : []];
   }
 
@@ -206,10 +211,13 @@ export class Alerts {
   #restore(notes: readonly DeviceNote[]): void {
     this.#stored = undefined;
     const watches = new Map(this.watches.map((watch) => [watch.name, watch]));
+    const { suspended } = this.tables;
     for (const note of notes) {
       const watch = watches.get(note.rule);
       if (watch?.isAbout([note.subject, ...note.aliases ?? []])) watch.restore(note);
-      else this.#end(note, note.announced, `the rule was ${watch ? "changed" : "removed"}`);
+      else if (!watch && note.rule !== BROKER_RULE && suspended.isAwaited(note.rule)) {
+        suspended.keep(note);
+      } else this.#end(note, note.announced, `the rule was ${watch ? "changed" : "removed"}`);
     }
     if (watches.size === 0) this.#checkpoint(0);
   }
@@ -247,6 +255,7 @@ export class Alerts {
 
   #endPeriods(): void {
     this.time.tick(this.#hearing.isOutage(this.journal.failing));
+    this.tables.suspended.tick();
     for (const rule of this.tables.all) rule.tick();
     for (const watch of this.watches) watch.tick();
   }
@@ -255,7 +264,8 @@ export class Alerts {
   #checkpoint(openMs: number): void {
     this.#checkpointAt = this.time.running();
     this.tables.checkpoint();
-    const isNeeded = this.watches.map((watch) => watch.checkpoint(openMs)).includes(true);
+    const isNeeded = this.#inForce.map((watch) => watch.checkpoint(openMs)).includes(true) ||
+      this.tables.suspended.watches.length > 0;
     if (isNeeded) this.journal.note(TIME_NOTE, this.time.note);
     else if (this.#hasTimeNote) this.journal.note(TIME_NOTE, undefined);
     this.#hasTimeNote = isNeeded;
@@ -306,8 +316,15 @@ export class Alerts {
         { ...alert, table, value_column: value?.name, by_column: by?.name }
       ))
     );
+    const suspended = this.tables.suspended.watches.flatMap((watch) =>
+      watch.firing().map((alert) => ({ ...alert, table: tableOfSubject(watch.terms.subjects[0]) }))
+    );
     const own = this.#own?.firing() ?? [];
-    return [...namesClients ? own : own.map((alert) => this.#withoutNames(alert)), ...ofTables];
+    return [
+      ...namesClients ? own : own.map((alert) => this.#withoutNames(alert)),
+      ...ofTables,
+      ...suspended,
+    ];
   }
 
   /** An alert from before a restart has only its naming text, until its problem is found again. */

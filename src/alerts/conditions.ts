@@ -115,6 +115,10 @@ export function subjectsOf({ table, by, value, written, condition }: AlertRule):
   return [...new Set(namings.map((names) => JSON.stringify([table, ...names, isSilence])))];
 }
 
+export function tableOfSubject(subject: string): string {
+  return subject.split('"')[1] ?? "";
+}
+
 /** Returns a text, which is stored, that changes if the last readings must be judged again. */
 export function signatureOf(rule: AlertRule): string {
   const { topic, value, condition, hasSparkplug, devices } = rule;

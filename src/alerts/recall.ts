@@ -48,7 +48,7 @@ export function recallDevice(
 ): ReadingOrder | undefined {
   recallBirth(rule, device, reading);
   if (!rule.isSilence) return recallValue(rule, device, reading, time);
-  recallSilence(rule, device, reading);
+  recallSilence(rule, device, reading, time.wall());
 }
 
 function recallBirth(
@@ -66,6 +66,7 @@ function recallSilence(
   { rule, watch, judging }: RecallingRule,
   device: WatchedDevice,
   reading: StoredReading,
+  now: number,
 ): void {
   const { value, dated, receivedAt, checksum } = reading;
   const time = reading.role === "birth" ? 0 : reading.time;
@@ -75,6 +76,9 @@ function recallSilence(
   Object.assign(device, { value, time, dated, receivedAt, checksum });
   watch.heardBefore(device, receivedAt);
   if (rule.value && judging) watch.note(device);
+  // The device may have come back while its rule was suspended.
+  const isBack = reading.role !== "will" && now - receivedAt < watch.terms.silentForMs!;
+  if (judging && device.holds && isBack) watch.judge(device, false);
 }
 
 /**

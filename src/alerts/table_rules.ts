@@ -20,6 +20,7 @@ import { type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
 import { lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
+import { SuspendedRules } from "./suspended_rules.ts";
 import { MOST_DEVICES, TableRule } from "./table_rule.ts";
 import { UnstoredReadings, watchedRowOf } from "./unstored_readings.ts";
 import type { WatchDependencies } from "./watch.ts";
@@ -34,6 +35,7 @@ const RULE_NOTE = /^(?:rule|matched)\/(.*)/;
 export class TableRules {
   /** Resolves to true for a topic that has had a message, which shows that its name is no typo. */
   isKnown: (topic: string) => Promise<boolean> = () => Promise.resolve(false);
+  readonly suspended: SuspendedRules;
   #rules = new Map<string, TableRule>();
   #byTable = new Map<string, TableRule[]>();
   readonly #signatures: Map<string, string>;
@@ -50,6 +52,7 @@ export class TableRules {
     signatures: ReadonlyMap<string, string>,
     private readonly ingest: () => Pick<Ingest, "wills" | "retained"> | undefined = () => undefined,
   ) {
+    this.suspended = new SuspendedRules(deps);
     this.#signatures = new Map(signatures.entries().filter(([key]) => RULE_NOTE.test(key)));
   }
 
@@ -64,7 +67,9 @@ export class TableRules {
     for (const [name, { watch }] of before) {
       const rule = rules.find((each) => each.name === name);
       if (rule !== undefined && watch.isAbout(subjectsOf(rule))) continue;
-      watch.close(rule === undefined ? "the rule was removed" : "the rule was changed");
+      if (rule !== undefined) watch.close("the rule was changed");
+      else if (!this.suspended.isAwaited(name)) watch.close("the rule was removed");
+      else for (const note of watch.notes()) this.suspended.keep(note);
       before.delete(name);
     }
     for (const [key, signature] of this.#signatures) {
@@ -79,6 +84,7 @@ export class TableRules {
       watched.judging = !this.#signatures.has(`rule/${rule.name}`);
       watched.matched = this.#signatures.has(`matched/${rule.name}`);
       if (!watched.isSilence) watched.watch.paused = watched.judging;
+      this.suspended.resume(watched.watch);
       return [rule.name, watched];
     }));
     this.#byTable = Map.groupBy(this.all, ({ rule }) => rule.table);
@@ -243,8 +249,9 @@ export class TableRules {
    */
   dismiss({ topic, by }: DeviceName): boolean {
     let found = false;
-    for (const { rule, watch } of this.all) {
-      const own = watchedTopic(rule, topic)?.topic;
+    const suspended = this.suspended.watches.map((watch) => ({ rule: undefined, watch }));
+    for (const { rule, watch } of [...this.all, ...suspended]) {
+      const own = rule ? watchedTopic(rule, topic)?.topic : topic;
       for (const device of watch.devices.values()) {
         if (device.topic !== own || by !== undefined && device.by !== by) continue;
         watch.end(device, "an operator dismissed it", true);

@@ -424,6 +424,11 @@ export class RuleWatch {
     return devices.length > 0;
   }
 
+  /** Returns what a new watch needs in order to `restore` this one. */
+  notes(): DeviceNote[] {
+    return this.#noted().map((device) => noteOf(device, this.name, this.terms.subjects));
+  }
+
   #noted(): WatchedDevice[] {
     return [...this.devices.values(), this.#others].filter((device) => this.#needsNote(device));
   }

@@ -41,6 +41,8 @@ export interface Configuration extends Fields<"broker"> {
   readonly ingest: IngestConfiguration | undefined;
   /** `ingest.storage` while there is no route. It is kept open for the first one that is saved. */
   readonly storageForTables?: string;
+  /** Set if the page's file was missing when it was loaded, or was begun anew; see `markIn`. */
+  readonly editsMark?: string;
   readonly alerts?: AlertsConfiguration;
   readonly bridges: readonly BridgeConfiguration[];
   /**

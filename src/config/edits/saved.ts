@@ -1,10 +1,17 @@
 /** Tells the routes and rules of `broker.operations.edits_file` from those of the main file. */
 import { type Block, routesByTable, routesIn, rulesIn, type Settings } from "../settings.ts";
+import { markIn } from "./missing.ts";
 
 export const EDITS_KEY = "broker.operations.edits_file";
 
 export function editsFileOf(settings: Settings): string | undefined {
   return settings.at(EDITS_KEY)?.text;
+}
+
+/** Returns the `markIn` the edits file, if one is configured. */
+export function editsMarkOf(settings: Settings): string | undefined {
+  const file = editsFileOf(settings);
+  return file && markIn(new TextDecoder().decode(settings.sources.get(file)));
 }
 
 /** Returns true if a route, a rule or a whole section comes from the edits file. */

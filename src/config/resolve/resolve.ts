@@ -5,7 +5,7 @@ import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../../topics/dead_letter.t
 import { isFault } from "../../topics/filter.ts";
 import { type Address, parseAddress } from "../values/address.ts";
 import { pairsIn } from "../values/pairs.ts";
-import { editsFileOf, savedTables } from "../edits/saved.ts";
+import { editsFileOf, editsMarkOf, savedTables } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
@@ -67,6 +67,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     ...routesIn(settings).length === 0
       ? { ingest: undefined, ...storageForTables(settings) }
       : { ingest: resolveIngest(settings) },
+    ...editsMarkOf(settings) !== undefined && { editsMark: editsMarkOf(settings) },
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),

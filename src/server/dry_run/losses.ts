@@ -1,5 +1,6 @@
 /** Finds the stored rows and figures that a configuration would take out of queries. */
 import type { Configuration, IngestTableConfiguration } from "../../config/configuration.ts";
+import { waitsBeside } from "../../config/edits/missing.ts";
 import { quoted } from "../../config/ingest/names.ts";
 import {
   type Column,
@@ -11,6 +12,8 @@ import {
 import { writeDuration } from "../../config/values/units.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
 import type { StoredData } from "../../storage/contract/stored_data.ts";
+import { parseNote } from "../../storage/notes/kind.ts";
+import { EDITS_COPY } from "../../storage/notes/table_kinds.ts";
 import { lacksTime, RowValues } from "../../storage/tables/column_values.ts";
 import { BUCKET } from "../../storage/tables/figures.ts";
 import type { RollupDefinition } from "../../storage/tables/rollup_definition.ts";
@@ -45,6 +48,8 @@ export interface LossScope {
   readonly withRemoved?: boolean;
   /** The names of tables to pass over. */
   readonly except?: readonly string[];
+  /** The `editsMark` of the configuration. */
+  readonly editsMark?: string;
 }
 
 /**
@@ -55,17 +60,28 @@ export async function lossesOf(
   data: StoredData,
   tables: readonly IngestTableConfiguration[],
   ranUntil: () => number,
-  { withRemoved = true, except }: LossScope = {},
+  { withRemoved = true, except, editsMark }: LossScope = {},
 ): Promise<Loss[]> {
   const stored = await storedTables(data, except);
+  const awaited = withRemoved && stored.length > 0 ? await awaitedTables(data, editsMark) : [];
   const found = await Promise.all(stored.map(async ({ name, rollups }) => {
     const table = tables.find((each) => data.isSameName(each.name, name));
     if (table === undefined && !withRemoved) return [];
     const search = new LossSearch(data, name, rollups);
-    await (table === undefined ? search.ofRemoval() : search.ofChange(table, ranUntil()));
+    await (table === undefined ? search.ofRemoval(awaited) : search.ofChange(table, ranUntil()));
     return search.losses;
   }));
   return found.flat();
+}
+
+/** Returns the tables that the copy of a missing file of the page has. */
+async function awaitedTables(data: StoredData, mark: string | undefined): Promise<string[]> {
+  if (mark === undefined) return [];
+  const select =
+    `SELECT payload FROM latest_values WHERE channel = '${EDITS_COPY.store}' AND topic = 'file'`;
+  const [row] = await Array.fromAsync(data.rows("latest_values", select));
+  const copy = row && parseNote(EDITS_COPY, { topic: "file", payload: row[0] as Uint8Array });
+  return copy && waitsBeside(copy, mark) ? copy.tables : [];
 }
 
 class LossSearch {
@@ -77,12 +93,14 @@ class LossSearch {
     private readonly rollups: ReadonlyMap<string, RollupDefinition>,
   ) {}
 
-  async ofRemoval(): Promise<void> {
+  async ofRemoval(awaited: readonly string[]): Promise<void> {
+    const advice = awaited.some((name) => this.data.isSameName(name, this.name))
+      ? "the page's file is missing, so restore that file, or press Put back on the page"
+      : "keep a route to it, or drop it and its rollups with SQL";
     for (const table of [this.name, ...this.rollups.keys()]) {
       if (!await this.#has(table)) continue;
       return this.#add(
-        `table ${this.name} has no route, so queries do not reach its rows and figures; ` +
-          "keep a route to it, or drop it and its rollups with SQL",
+        `table ${this.name} has no route, so queries do not reach its rows and figures; ${advice}`,
         { hasNoRoute: true },
       );
     }

@@ -8,13 +8,13 @@ import { openInPlace } from "../../storage/sqlite/workers/connection/connection.
 /** @throws Error if the tables cannot be read */
 export async function lossesIn(
   provider: ProviderConfiguration,
-  { ingest }: Configuration,
+  { ingest, editsMark }: Configuration,
   scope?: LossScope,
 ): Promise<Loss[]> {
   if (provider.type === "memory") return [];
   await using data = await openStored(provider);
   const tables = ingest?.storage === provider.name ? ingest.tables : [];
-  return await lossesOf(data, tables, () => data.ranUntil, scope);
+  return await lossesOf(data, tables, () => data.ranUntil, { ...scope, editsMark });
 }
 
 /** @param file undefined for a change on the page, whose deletions do not wait */
@@ -30,12 +30,12 @@ export function logLosses(losses: readonly Loss[], log: Log, file?: Configuratio
  * of every start, so there only the check and a reload compare.
  */
 export async function warnOfLosses(configuration: Configuration, log: Log): Promise<void> {
-  const { ingest, storage } = configuration;
+  const { ingest, storage, editsMark } = configuration;
   const provider = storage.providers.get(ingest!.storage)!;
   if (provider.type !== "sqlite") return;
   try {
     await using data = await openStored(provider, { openFile: openInPlace });
-    logLosses(await lossesOf(data, ingest!.tables, () => 0), log, configuration);
+    logLosses(await lossesOf(data, ingest!.tables, () => 0, { editsMark }), log, configuration);
   } catch (error) {
     // If the error matters, the start meets it again and reports it.
     log.debug("the stored tables were not compared with the file", { error: errorText(error) });

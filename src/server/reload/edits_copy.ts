@@ -3,6 +3,7 @@
  * While the file is missing, the copy waits for an operator. It is never applied here.
  */
 import { isDeepStrictEqual } from "node:util";
+import { MARK, markIn, waitsBeside, withoutMark } from "../../config/edits/missing.ts";
 import { tableWithRoutes } from "../../config/edits/route_keys.ts";
 import { editsFileOf, ownTables, savedRules, savedTables } from "../../config/edits/saved.ts";
 import { routesByTable, routesIn, rulesIn, type Settings } from "../../config/settings.ts";
@@ -19,13 +20,6 @@ import { EDITS_COPY, SAVED_TABLE } from "../../storage/notes/table_kinds.ts";
 import type { RunningSettings } from "./reload.ts";
 
 const TOPIC = "file";
-
-/**
- * A save during the wait begins a new file, which must not pass for the old one. The mark is in the
- * file, so that it needs no write to the database. Its id tells it from the mark of an earlier loss.
- */
-const MARK = "# This file was begun while an earlier one was missing. Keep this line: ";
-const MARK_LINE = new RegExp(String.raw`^${MARK}(\w+)\r?\n?`, "m");
 
 type FileCopy = NoteOf<typeof EDITS_COPY>;
 
@@ -62,8 +56,7 @@ export class EditsCopy {
   waitingBeside(text: string): FileCopy | undefined {
     const copy = this.#copy;
     if (copy === undefined || copy.tables.length + copy.rules.length === 0) return undefined;
-    const id = MARK_LINE.exec(text)?.[1];
-    return text === "" || id !== undefined && !copy.text.includes(id) ? copy : undefined;
+    return waitsBeside(copy, markIn(text)) ? copy : undefined;
   }
 
   get waiting(): FileCopy | undefined {
@@ -169,8 +162,4 @@ export class EditsCopy {
       `The page's file is missing${effect}. The page can put back the database's copy, or discard it`;
     return [critical("edits_file", "", text)];
   }
-}
-
-export function withoutMark(text: string): string {
-  return text.replace(MARK_LINE, "");
 }

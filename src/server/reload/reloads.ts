@@ -7,7 +7,7 @@ import {
   NO_COPY,
   type RetainedOutcome,
 } from "../../config/edits/change.ts";
-import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
+import { EDITS_KEY, editsFileOf, editsMarkOf } from "../../config/edits/saved.ts";
 import type { ConfigurationPair, ReloadRoom } from "../../config/in_force.ts";
 import type { Settings } from "../../config/settings.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
@@ -117,6 +117,12 @@ export class Reloads implements RunningSettings, EditsStore {
   #problemsOfCopy(): (Problem | Doubt)[] {
     if (this.#provider === undefined) return [];
     return this.#copy?.isRead ? this.#copy.problems() : [doubt("edits_file", "")];
+  }
+
+  /** Returns true if the copy of a missing file has the rule, or cannot be read yet. */
+  awaitsRule(name: string): boolean {
+    if (this.#provider === undefined || editsMarkOf(this.written) === undefined) return false;
+    return !this.#copy?.isRead || this.#copy.waiting?.rules.includes(name) === true;
   }
 
   list(): object | undefined {

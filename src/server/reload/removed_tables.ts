@@ -92,8 +92,12 @@ export class RemovedTables {
 
   async #obstacle(data: StoredData, { name, rollups }: StoredTable, onDisk: string[] | undefined) {
     const isIt = (other: string) => data.isSameName(name, other);
-    if (!this.copy.isRead) return "the copy of the page's file cannot be read, and may have it";
-    if (this.copy.waiting?.tables.some(isIt)) return "the copy of the missing file has it";
+    if (!this.copy.isRead) {
+      return "the copy of the page's file cannot be read, and may have a route to it";
+    }
+    if (this.copy.waiting?.tables.some(isIt)) {
+      return "the page's file is missing, and its copy has a route to this table";
+    }
     if (onDisk === undefined) return "the configuration has been edited, and is invalid";
     if (onDisk.some(isIt)) return "the configuration has been edited, and has a route to it";
     if (this.provider.hasOpenTable!(name)) return "it stays open until the broker restarts";

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { ChangeRefused, failure, type FileChange, NO_COPY } from "../../config/edits/change.ts";
 import { LARGEST_EDITS_BYTES, readEdits } from "../../config/edits/join.ts";
+import { withoutMark } from "../../config/edits/missing.ts";
 import { checkNameIsFree, rewritten, withCopy } from "../../config/edits/rewrite.ts";
 import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import { type ConfigurationPair, editsInForce, type ReloadRoom } from "../../config/in_force.ts";
@@ -24,7 +25,7 @@ import { StagedFile } from "../../platform/staged_file.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
 import { lossesIn } from "../dry_run/stored.ts";
 import { tablesToHold } from "./dry_run.ts";
-import { type EditsCopy, withoutMark } from "./edits_copy.ts";
+import type { EditsCopy } from "./edits_copy.ts";
 import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
 
 /** The YAML library needs up to this many bytes for each byte of a file that it edits. */

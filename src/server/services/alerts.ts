@@ -21,6 +21,8 @@ export interface AlertSources {
   ingest(): Ingest | undefined;
   /** Returns true if the topic is in the tree of the page. */
   isListed(topic: string): boolean;
+  /** Returns true if a rule may be gone only because the page's file is missing. */
+  awaitsRule(name: string): boolean;
   problems(): readonly (Problem | Doubt)[];
 }
 
@@ -38,6 +40,7 @@ export class AlertService {
   /** @throws StorageFailure */
   static async open(broker: Broker, sources: AlertSources, configuration: Configuration) {
     const alerts = await Alerts.open(broker, configuration, sources.ingest);
+    alerts.tables.suspended.isAwaited = sources.awaitsRule;
     alerts.tables.isKnown = async (topic) =>
       sources.isListed(topic) || await currentValue(broker, topic) !== undefined;
     return new AlertService(broker, sources, configuration, alerts);

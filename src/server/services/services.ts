@@ -91,6 +91,8 @@ export class Services {
     this.#presence = new PresenceSwitch(() => this.#broker, mqttSockets, amqp);
     this.#alerts = new AlertsSwitch(() => this.#broker, {
       ingest: () => features.ingest?.tables,
+      awaitsRule: (name) =>
+        this.#reloads?.awaitsRule(name) ?? configuration.editsMark !== undefined,
       isListed: (topic) => features.operations?.lists(topic) ?? false,
       problems: () => this.#problems.read(),
     }, configuration);
