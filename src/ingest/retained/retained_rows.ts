@@ -26,7 +26,7 @@ import type { Ingest, OrderedRoute } from "../ingest.ts";
 import type { KeptRollup } from "../rollups/rollup.ts";
 import { heldMessages, type MessageHolders } from "./held_messages.ts";
 import { type MessageReceipt, RetainedNotes } from "./notes.ts";
-import { isNamedBy, lastRowTimes, mayBeCounted } from "./traces.ts";
+import { countedTopics, isNamedBy, lastRowTimes, mayOutlastRows } from "./traces.ts";
 
 /** A small message can have thousands of rows, so a page may need several commits. */
 const COMMIT_BYTES = 512 * 1024;
@@ -53,7 +53,7 @@ interface RetainedFill {
   readonly table: number;
   readonly addedFilter: string | undefined;
   readonly counts: RetainedCounts;
-  /** The rollups that had counted rows when it began. */
+  /** The rollups that may count rows which are gone. */
   readonly rollups: KeptRollup[];
   /** These have a newer row, which a read may not show yet. */
   readonly liveTopics: Set<string>;
@@ -143,8 +143,7 @@ export class RetainedRows {
     try {
       await awaitEarlierRows();
       for (const kept of this.ingest.maintenance.rollups[table]) {
-        const { upTo } = await this.ingest.store.rollupState(kept.rollup.name);
-        if (upTo > 0) fill.rollups.push(kept);
+        if (await mayOutlastRows(this.ingest.store, kept)) fill.rollups.push(kept);
       }
       while (await this.#inTurn(table, () => withoutStep(this.context.clock, step)));
     } finally {
@@ -159,14 +158,15 @@ export class RetainedRows {
     const pace = new Pace(this.context.clock);
     const writes: Promise<void>[] = [];
     let bytes = 0;
-    for (const missing of await this.#missingIn(table, page)) {
-      const { message, message: { topic }, route } = missing;
+    const missing = await this.#missingIn(table, page);
+    const fitting = await this.#fitting(fill, missing);
+    for (const { message, message: { topic }, route } of missing) {
       await pace.yieldIfDue();
       if (this.#isExpired(message)) {
         counts.expired++;
         continue;
       }
-      const fits = await this.#fits(fill, missing);
+      const fits = fitting.has(topic);
       if (fill.liveTopics.has(topic)) continue;
       if (fits || addedFilter !== undefined && matches(addedFilter, topic)) {
         const rows = () => ingest.unstoredRowsOf(message, table);
@@ -198,20 +198,24 @@ export class RetainedRows {
     });
   }
 
-  /** Returns false for a message that the table may have had, or would delete at once. */
-  async #fits({ table, rollups }: RetainedFill, { message, route, hasOlderRow }: MissingMessage) {
+  /** Returns the topics of the messages that the table has not had, and would not delete at once. */
+  async #fitting({ table, rollups }: RetainedFill, missing: readonly MissingMessage[]) {
     const { store, queries } = this.ingest;
-    const at = rowTimeOf(message, route);
-    const ageMs = toMilliseconds(this.context.clock.wall()) - at;
-    // A later message has had its row, or is dated by a wrong clock.
-    if (toMilliseconds(message.timestamp) > toMilliseconds(adjustForClockStep(route.since))) {
-      return false;
+    const periodMs = queries.retentionPeriodsMs[table] ?? Infinity;
+    const keptFrom = Math.max(0, toMilliseconds(this.context.clock.wall()) - periodMs);
+    const timely = missing.flatMap(({ message, route, hasOlderRow }) => {
+      const at = rowTimeOf(message, route);
+      // A later message has had its row, or is dated by a wrong clock.
+      const isEarlier =
+        toMilliseconds(message.timestamp) <= toMilliseconds(adjustForClockStep(route.since));
+      return isEarlier && at > keptFrom ? { topic: message.topic, at, hasOlderRow } : [];
+    });
+    const fitting = new Set(timely.map(({ topic }) => topic));
+    const doubtful = timely.filter(({ hasOlderRow }) => !hasOlderRow);
+    for (const kept of rollups) {
+      for (const topic of await countedTopics(store, table, kept, doubtful)) fitting.delete(topic);
     }
-    if (at === 0 || ageMs >= (queries.retentionPeriodsMs[table] ?? Infinity)) return false;
-    for (const kept of hasOlderRow ? [] : rollups) {
-      if (await mayBeCounted(store, table, kept, message.topic, at)) return false;
-    }
-    return true;
+    return fitting;
   }
 
   /** Runs `erase`, which deletes the chosen rows, and keeps their retained messages out of the table. */

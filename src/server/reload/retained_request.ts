@@ -60,6 +60,6 @@ export class RetainedRequest {
     }
     const { stored, skipped, expired } = outcome;
     if (stored + skipped + expired === 0) return;
-    log.info("a save has stored retained messages", { stored, skipped, expired });
+    log.info("a save has looked for retained messages without rows", { stored, skipped, expired });
   }
 }

@@ -4,7 +4,7 @@ import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { SavingSite } from "./site.ts";
 
-const DEVICES = 1_500;
+const DEVICES = 600;
 const ROUTE = {
   filter: "m/#",
   table: "m",

@@ -143,12 +143,12 @@ Deno.test("N101 a message that is older than the retention raises its alert, and
   assert.deepEqual(await site.firing(), ["y/a"]);
 });
 
-for (const by of ["_topic", "state"]) {
+for (const by of ["_topic", "device", "state"]) {
   Deno.test(`N100 a rollup by ${by} counts a message once, even after its row has expired`, async () => {
     await using site = await Site.open();
     const rollups = [{ table: "daily", every: "1d", by: [by], values: ["v"] }];
     await site.retain("z/a");
-    await site.save({ retention_period: "1d", rollups });
+    await site.save({ retention_period: "1d", rollups, levels: { device: 2 } });
     await site.rolledUp("z");
     await site.restart(2 * DAY);
     await until("retention", () => site.rows.length === 0);
