@@ -27,7 +27,7 @@ function discard(): void {
       h(
         "p",
         null,
-        "Its alerts are then gone for good. Its tables keep their rows, but get no new ones.",
+        "Its alerts are resolved, and gone for good. Its tables keep their rows, but get no new ones.",
       ),
     ],
     edit: { change: "discard-copy" },

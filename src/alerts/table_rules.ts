@@ -203,8 +203,9 @@ export class TableRules {
   }
 
   /** A rule that is still reading its table finds the message by itself. */
-  takeRetained(table: string, rowsOf: () => readonly UnstoredRow[]): void {
-    const rules = this.#byTable.get(table)?.filter(({ judging }) => !judging) ?? [];
+  takeRetained(table: string, rowsOf: () => readonly UnstoredRow[], onlyRule?: string): void {
+    const rules = (this.#byTable.get(table) ?? [])
+      .filter(({ judging, rule: { name } }) => !judging && name === (onlyRule ?? name));
     if (rules.length === 0 || this.#stopped) return;
     const rows = rowsOf().filter(({ topic }) => !isAlert(topic)).map(watchedRowOf);
     for (const rule of rules) rule.takeRetained(rows);

@@ -44,7 +44,7 @@ interface RowWatcher {
     parser: Pick<IngestedCopies, "documentOf">,
   ) => void;
   /** Is told of a retained message that came before its route. */
-  takeRetained(table: string, rows: () => readonly UnstoredRow[]): void;
+  takeRetained(table: string, rows: () => readonly UnstoredRow[], onlyRule?: string): void;
 }
 
 export interface OrderedRoute extends TableRoute {

@@ -48,10 +48,18 @@ interface MissingMessage {
   readonly hasOlderRow: boolean;
 }
 
+/** Says which rules in force also get the messages that get no row. */
+interface SavedPart {
+  /** That of a saved route, whose messages go to all rules. */
+  readonly filter?: string;
+  /** The name of a replaced rule, which does not read the table again if its condition is the same. */
+  readonly rule?: string;
+}
+
 /** One call of `store`. */
 interface RetainedFill {
   readonly table: number;
-  readonly addedFilter: string | undefined;
+  readonly saved: SavedPart;
   readonly counts: RetainedCounts;
   /** The rollups that may count rows which are gone. */
   readonly rollups: KeptRollup[];
@@ -119,13 +127,12 @@ export class RetainedRows {
 
   /**
    * Stores the missing messages, and shows them to the rules in force.
-   * @param addedFilter that of a new route, of which the rules also get the skipped messages
    * @param counts is updated as the work goes on
    * @throws StorageFailure, or an Error at a stop
    */
-  async store(name: string, addedFilter: string | undefined, counts: RetainedCounts) {
+  async store(name: string, saved: SavedPart, counts: RetainedCounts) {
     const table = this.#placeOf(name);
-    const fill: RetainedFill = { table, addedFilter, counts, rollups: [], liveTopics: new Set() };
+    const fill: RetainedFill = { table, saved, counts, rollups: [], liveTopics: new Set() };
     const pages = this.#pages(table);
     const awaitEarlierRows = () => {
       fill.liveTopics.clear();
@@ -154,7 +161,7 @@ export class RetainedRows {
 
   async #storePage(fill: RetainedFill, page: Message[]): Promise<void> {
     const { ingest } = this;
-    const { table, counts, addedFilter } = fill;
+    const { table, counts, saved } = fill;
     const pace = new Pace(this.context.clock);
     const writes: Promise<void>[] = [];
     let bytes = 0;
@@ -168,9 +175,14 @@ export class RetainedRows {
       }
       const fits = fitting.has(topic);
       if (fill.liveTopics.has(topic)) continue;
-      if (fits || addedFilter !== undefined && matches(addedFilter, topic)) {
+      const isForAll = fits || saved.filter !== undefined && matches(saved.filter, topic);
+      if (isForAll || saved.rule !== undefined) {
         const rows = () => ingest.unstoredRowsOf(message, table);
-        ingest.watcher?.takeRetained(ingest.tables[table].name, rows);
+        ingest.watcher?.takeRetained(
+          ingest.tables[table].name,
+          rows,
+          isForAll ? undefined : saved.rule,
+        );
       }
       if (!fits) counts.skipped++;
       // After a failure the search goes on for the rules alone.

@@ -51,9 +51,12 @@ export class RetainedRequest {
 
   async #storeAll(outcome: RetainedOutcome): Promise<void> {
     const { change, log } = this;
-    const filter = "route" in change ? `${change.route.filter}` : undefined;
+    const saved = {
+      filter: "route" in change ? `${change.route.filter}` : undefined,
+      rule: change.change === "replace-rule" ? change.name : undefined,
+    };
     for (const table of this.#tables) {
-      await this.parts.ingest()!.retained!.store(table, filter, outcome).catch((failure) => {
+      await this.parts.ingest()!.retained!.store(table, saved, outcome).catch((failure) => {
         const error = outcome.error = errorText(failure);
         log.warn("not all retained messages became rows", { table, error });
       });

@@ -19,6 +19,11 @@ export class PageRequests {
     return JSON.parse(text);
   }
 
+  async delete(route) {
+    const [status, text] = await this.#send(route, { method: "DELETE" });
+    assert.equal(status, 200, `${route}: ${text}`);
+  }
+
   /** Rejects with the status and the text of a refusal. */
   async change(change, keys = {}) {
     const body = JSON.stringify({ change, ...keys });

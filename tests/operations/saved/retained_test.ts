@@ -143,6 +143,17 @@ Deno.test("N101 a message that is older than the retention raises its alert, and
   assert.deepEqual(await site.firing(), ["y/a"]);
 });
 
+Deno.test("N101 so it does for an earlier rule that is saved again as it is", async () => {
+  await using site = await Site.open();
+  await site.retain("z/a");
+  await site.restart(3 * DAY);
+  await site.page.change("add-route", { route: { ...ROUTE, retention_period: "1d" } });
+  await site.page.change("add-rule", { name: "dead", rule: DEAD });
+  assert.deepEqual(await site.firing(), []);
+  await site.page.change("replace-rule", { name: "dead", rule: DEAD, was: DEAD, retained: true });
+  assert.deepEqual(await site.firing(), ["z/a"]);
+});
+
 for (const by of ["_topic", "device", "state"]) {
   Deno.test(`N100 a rollup by ${by} counts a message once, even after its row has expired`, async () => {
     await using site = await Site.open();
