@@ -29,6 +29,7 @@ make_certificates() {
   exists "$ETC/ca.pem" || make_ca
   {
     machine_names
+    listed_names
     for tls_file in "$ETC/mqtt.pem" "$ETC/page.pem"; do
       if is_signed_by_ca "$tls_file"; then certificate_names "$tls_file"; fi
     done
@@ -42,6 +43,15 @@ make_certificates() {
     note "The CA in $ETC/ca.pem has ended or ends within a year. To extend it, delete that file but not ca.key," \
       "run the setup again, and give every client the new ca.pem."
   fi
+}
+
+# Prints the owner's further names, which the machine cannot know, such as that of its router.
+listed_names() {
+  [ -e "$ETC/certificate-names" ] || return 0
+  tr -s '[:space:]' '\n' <"$ETC/certificate-names" | grep . | while read -r tls_name; do
+    say "DNS:$tls_name" | usable_names | grep . ||
+      warn "$ETC/certificate-names: $tls_name is no host name or IPv4 address, so it is left out"
+  done
 }
 
 # The CA's name comes from its key, so a ca.pem that is made again still fits what the key has signed.
