@@ -107,7 +107,7 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   centre.hasPage = true;
   const [centreFile, acl, addOffice, watch] = steps("The centre");
   const heading = "Turn on TLS";
-  await centre.type(example("rfcs/manual/security.md", heading, "sh"), "", centre.etc);
+  await centre.type(example("rfcs/manual/reference/by-hand.md", heading, "sh"), "", centre.etc);
   centre.write("saguin.yaml", centreFile.replace("for: 5m", "for: 1s"));
   centre.write("acl.yaml", acl);
   await centre.type(addOffice, `${PASSWORD}\n`);

@@ -1,6 +1,7 @@
-/** Types the examples of security.md, certificates.md, users.md and coming-from.md, with real clients. */
+/** Types the examples of security.md, by-hand.md, users.md and coming-from.md, with real clients. */
 import assert from "node:assert/strict";
-import { example, examples, ROOT } from "../manual/pages.ts";
+import { examples, ROOT } from "../manual/pages.ts";
+import { forTrial } from "../manual/trial.ts";
 import { executable, temporaryPlace } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
 import { ShellBroker } from "../support/shell_broker.ts";
@@ -50,8 +51,7 @@ Deno.test("the password file and the ACL file of the manual confine a device", a
   await folder.type(`saguin --passwd add users.passwd press-7 ${PASSWORD}`);
   await folder.type(`saguin --passwd add users.passwd grafana ${PASSWORD}`);
   const page = "rfcs/manual/security.md";
-  const configuration = example(page, "Passwords", "yaml");
-  const acl = example(page, "Permissions", "yaml");
+  const [acl, configuration] = blocks("security.md", "Permissions");
   folder.write("saguin.yaml", configuration);
   folder.write("acl.yaml", acl);
   await folder.type("saguin --check-config saguin.yaml");
@@ -81,10 +81,9 @@ Deno.test("the password file and the ACL file of the manual confine a device", a
 
 Deno.test("certificates are made, renewed and revoked as the manual says", async () => {
   using folder = new Folder();
-  const steps = (heading: string) =>
-    ["certificates.md", "client-certificates.md"].flatMap((page) => blocks(page, heading));
-  const [make, , withPassword] = blocks("security.md", "Turn on TLS");
-  const [configuration] = steps("Certificates");
+  const steps = (heading: string) => blocks("client-certificates.md", heading);
+  const [make, configuration] = blocks("reference/by-hand.md", "Turn on TLS");
+  const withPassword = forTrial(blocks("security.md", "TLS")[0]);
   await folder.type(`${make}saguin --passwd add users.passwd press-7 ${PASSWORD}`);
   // Python verifies strictly since 3.13.
   await folder.type("openssl verify -x509_strict -CAfile ca.pem broker.pem");
@@ -95,7 +94,7 @@ Deno.test("certificates are made, renewed and revoked as the manual says", async
   const served = () =>
     folder.type(`openssl s_client -connect 127.0.0.1:${folder.port} 2>&1 | openssl x509`);
   const old = await served();
-  await folder.type(steps("Renew a certificate")[0]);
+  await folder.type(make.trim().split("\n").at(-1)!);
   first.signal("SIGHUP");
   await first.prints(/reloaded/);
   assert.notEqual(await served(), old);

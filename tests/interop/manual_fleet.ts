@@ -25,7 +25,7 @@ export async function manualFleet(centreKeys = "") {
   const link = all.use(new BadLink(centre));
   const gateway = all.use(new InProcessServer());
   const STEPS = example(
-    "rfcs/manual/security.md",
+    "rfcs/manual/reference/by-hand.md",
     "Turn on TLS",
     "sh",
   );

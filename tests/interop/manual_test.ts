@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { mergedText } from "../manual/merging.ts";
 import { pages, ROOT } from "../manual/pages.ts";
+import { forTrial } from "../manual/trial.ts";
 import { BrokerProcess } from "../support/broker_process.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { freePort } from "../support/ports.ts";
@@ -57,7 +58,7 @@ async function replay(page: string, source: string): Promise<void> {
     ? await afterMakeRun(stack)
     : await afterInit(stack, CONFIGURATION.exec(source)?.[1]);
   const options = { cwd: directory, port, timeoutMs: STEP_MS };
-  for (const stop of readTour(page, source)) {
+  for (const stop of readTour(page, forTrial(source))) {
     if ("action" in stop) {
       await actions[stop.action]();
       continue;

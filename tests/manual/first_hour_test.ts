@@ -1,4 +1,4 @@
-/** Types the steps of the guide's six pages in an empty folder, and adds an operator. */
+/** Types the steps of by-hand.md and the guide's trial in an empty folder, and adds an operator. */
 import assert from "node:assert/strict";
 import { PublicFolder } from "../packaging/installed.ts";
 import { executable } from "../support/broker_process.ts";
@@ -9,18 +9,21 @@ import { linkExecutable, ShellBroker, typed } from "../support/shell_broker.ts";
 import { WireClient } from "../support/wire.ts";
 import { mergedText } from "./merging.ts";
 import { example, examples, ROOT } from "./pages.ts";
+import { forTrial } from "./trial.ts";
 
 const NOBODY = 65_534;
 
 const steps = (heading: string, page = "getting-started.md") =>
   examples(`rfcs/manual/${page}`).filter((example) => example.heading === heading)
-    .map(({ text }) => text);
+    .map(({ text }) => forTrial(text));
+
+const byHand = (heading: string) => steps(heading, "reference/by-hand.md");
 
 const backupCommand = (heading: string) =>
-  "./" + /^\$ (saguin .*)/m.exec(steps(heading, "backups.md")[0])![1];
+  /^\$ (.\/saguin .*)/m.exec(steps(heading, "backups.md")[0])![1];
 
 const SERVICE = "Run the executable as a systemd service";
-const UNIT = example("rfcs/manual/install.md", SERVICE, "ini");
+const UNIT = example("rfcs/manual/reference/by-hand.md", SERVICE, "ini");
 
 async function script(text: string, cwd: string): Promise<string> {
   const { success, stdout, stderr } = await new Deno.Command("sh", { args: ["-ec", text], cwd })
@@ -37,7 +40,7 @@ async function install(folder: string) {
     Deno.writeTextFileSync(`${folder}/${name}/${file}`, "");
   }
   await script(`tar -czf ${name}.tar.gz ${name}; rm -r ${name}`, folder);
-  const cwd = await script(`${steps("Start")[0]}pwd`, folder);
+  const cwd = await script(`${byHand("Start")[0]}pwd`, folder);
   Deno.removeSync(`${cwd}/saguin`);
   const built = Deno.statSync(executable()).size > 1024 ** 2;
   if (!built || Deno.uid() !== 0) return linkExecutable(cwd), { cwd };
@@ -61,10 +64,7 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   };
   const edit = (after: RegExp, added: string) => {
     const text = Deno.readTextFileSync(`${cwd}/saguin.yaml`).replace(after, (line) => line + added);
-    const moved = text.replace('":1883"', `127.0.0.1:${port}`).replace(
-      /(?<=^ +address: )":8883"/m,
-      `127.0.0.1:${secure}`,
-    );
+    const moved = text.replace('":1883"', `127.0.0.1:${port}`);
     Deno.writeTextFileSync(`${cwd}/saguin.yaml`, moved);
   };
   const merge = (block: string) => {
@@ -77,10 +77,9 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
     assert.ok((await client.expect("puback")).reasonCode < 0x80);
   };
   /** Does what a `mosquitto_pub` of the page does, because this test needs no installed clients. */
-  const publishAs = (command: string) => {
+  const publishAs = (command: string, login = {}) => {
     const value = (flag: string) =>
       new RegExp(` -${flag} ('.*?'|\\S+)`).exec(command)?.[1].replaceAll("'", "");
-    const login = { userName: value("u"), password: value("P") };
     return publish(login, value("t")!, value("m")!, command.includes(" -r "));
   };
   const hall = async (authorization: string) => {
@@ -89,12 +88,13 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
     return `${response.status} ${await response.text()}`;
   };
 
-  await using bare = await ShellBroker.start(steps("Start")[1], shell, /--init/);
-  await publishAs(steps("Open the page from your laptop")[1]);
+  await using bare = await ShellBroker.start(byHand("Start")[1], shell, /--init/);
+  await publishAs(steps("Open the page from your laptop")[0]);
   assert.match(await hall(`Bearer ${/#token=(\S+)/.exec(bare.output)![1]}`), /^200 .*21\.5/);
   assert.equal(await bare.end(), 0);
 
-  const [init, start] = steps("Let other machines in");
+  const [init, start] = byHand("Let other machines in");
+  assert.deepEqual(steps("A trial without root", "install.md"), [init + start]);
   const [[, userName, password], [, operator, secret]] = (await type(init)).matchAll(
     /(\w+) +password (\w{24})/g,
   );
@@ -106,7 +106,7 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   const headers = { authorization: `Basic ${btoa(`${operator}:${secret}`)}` };
   assert.match(await (await fetch(`http://127.0.0.1:${page}/`, { headers })).text(), /<title>/);
 
-  const [addUser, reload] = steps("Add a user");
+  const [addUser, reload] = byHand("Add a user");
   const [table, reading] = steps("Keep a topic's history");
   await type(addUser, "her password\n");
   const addOperator = example("rfcs/manual/operators.md", "Why a login sees no topics", "sh");
@@ -116,20 +116,22 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   edit(/$/, table);
   edit(/$/, steps("Get an alert")[0]);
   merge(steps("Channels: what is kept, and for how long", "channels.md")[0]);
-  await type(steps("Write a configuration")[0]);
+  const [check, guidesReload] = steps("Write a configuration")[0].split(" && ");
+  assert.equal(guidesReload, reload);
+  await type(check);
   await script(reload, cwd);
   await first.prints(/msg="log level"/);
   const anna = { userName: "anna", password: "her password" };
   await publish(anna, "events/hall", "before the backup");
-  await publishAs(reading);
+  await publishAs(reading, anna);
   assert.match(await hall(`Basic ${btoa("ada:secret")}`), /^200 .*21\.7/);
   const hourly = `http://127.0.0.1:${page}/v1/operations/ingest/zigbee/series?every=1h&by=device`;
   assert.match(await (await fetch(hourly, { headers })).text(), /"hall".*"temperature_avg":21.7/);
   using watcher = await WireClient.connected(port, { ...anna, clientId: "watcher" });
   await subscribed(watcher, "$SYS/alerts/warm/#");
-  await publishAs(reading.replace("21.7", "30"));
+  await publishAs(reading.replace("21.7", "30"), anna);
   assert.equal((await watcher.expect("publish")).topic, "$SYS/alerts/warm/zigbee2mqtt/hall");
-  assert.match(await type(backupCommand("Backup, restore and upgrade")), / 1 channel,/);
+  assert.match(await type(backupCommand("Back up now")), / 1 channel,/);
   await publish(anna, "events/hall", "after the backup");
   assert.equal(await first.end(), 0);
 
@@ -137,14 +139,15 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   const { cert, key } = authority.issue({ commonName: "localhost", dns: ["localhost"] });
   Deno.writeTextFileSync(`${cwd}/broker.pem`, cert);
   Deno.writeTextFileSync(`${cwd}/broker.key`, key);
-  edit(/^ +tcp:\n/m, steps("Turn on TLS", "security.md")[1]);
+  merge(byHand("Turn on TLS")[1].replace(":8883", `127.0.0.1:${secure}`));
+  merge(byHand("Daily backups")[0]);
   await type(backupCommand("Restore"));
   merge(steps("Storage", "storage.md")[0]);
 
   // The service gets its folders below this one, and keeps this user.
   const below = (text: string) => text.replaceAll(/ (?=\/(usr|etc|var|run)\/)/g, ` ${cwd}`);
-  const moveFiles = below(example("rfcs/manual/install.md", SERVICE, "sh"))
-    .replaceAll(/^sudo (useradd|chown).*|^sudo | -g saguin/gm, "");
+  const moveFiles = below(example("rfcs/manual/reference/by-hand.md", SERVICE, "sh"))
+    .replaceAll(/^sudo (useradd|chown|-u).*|^sudo | -g saguin/gm, "");
   Deno.writeTextFileSync(
     `${cwd}/move.sh`,
     `mkdir -p usr/local/bin var/lib run/saguin\n${moveFiles}rm -r saguin-data *.passwd broker.*`,

@@ -214,6 +214,8 @@ for (const name of Object.keys(STARTING_FILES)) {
       all.push(...faults.map((fault) => `${block.name} ${fault}`));
     }
     assert.equal(all.join("\n"), "");
+    // The setup fills in the same template, so its starts stand for both.
+    if (name === "--init") return;
     const { filePath } = before.configuration.storage.providers.get("disk")!;
     cpSync(filePath, `${filePath}.before`);
     for (const { whole, names } of together(site, blocks.filter((block) => !needsServer(block)))) {

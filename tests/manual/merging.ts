@@ -10,8 +10,8 @@ export const isMapping = (value: unknown): value is Mapping =>
 /** The paragraph before a block has these words if the block is not to be merged. */
 const NOT_MERGED = "a file of its own";
 
-/** A block is meant for that starting file alone if its paragraph says so. */
-const ONLY_FOR = /In the `saguin.yaml`\s+that `(--[\w-]+)` wrote/;
+/** The setup's site has what a block adds, if its paragraph says so or it is on the page of steps by hand. */
+const NOT_FOR_THE_SETUP = /On a site that (it|the setup) has not made|by-hand\.md$/;
 
 /** A key or an item with this comment gives way to the one that the file has. */
 const OPTIONAL = "unless you have one";
@@ -73,7 +73,7 @@ export function blocksFor(startingFile: string): Block[] {
     return examples(page).flatMap((example) => {
       if (example.language !== "yaml" || /^roles:/m.test(example.text)) return [];
       const lead = leadOf(example);
-      const isMeant = (ONLY_FOR.exec(lead)?.[1] ?? startingFile) === startingFile;
+      const isMeant = startingFile !== "the setup" || !NOT_FOR_THE_SETUP.test(lead + page);
       return isMeant && !lead.includes(NOT_MERGED) ? [blockOf(withPrevious(example), lead)] : [];
     });
   });

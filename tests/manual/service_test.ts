@@ -10,7 +10,7 @@ const FSTAB_GENERATOR = "/lib/systemd/system-generators/systemd-fstab-generator"
 const WITH_SYSTEMD = { ignore: !existsSync(FSTAB_GENERATOR) };
 const UNITS = [
   Deno.readTextFileSync(`${ROOT}packaging/systemd/saguin.service`),
-  example("rfcs/manual/install.md", "Run the executable as a systemd service", "ini"),
+  example("rfcs/manual/reference/by-hand.md", "Run the executable as a systemd service", "ini"),
 ];
 
 /** Returns the last value of a key, which is the one that counts for most keys. */

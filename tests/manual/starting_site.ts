@@ -1,8 +1,9 @@
-/** The four files that a user starts from, each in a folder of its own with stored data. */
+/** The files that a user starts from, each in a folder of its own with stored data. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { parse, stringify } from "yaml";
+import { siteText } from "../../src/cli/setup/site_template.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { command } from "../cli/checked.ts";
 import { BrokerProcess, executable, temporaryPlace } from "../support/broker_process.ts";
@@ -38,6 +39,14 @@ async function written(directory: string, ...args: string[]): Promise<string> {
 }
 
 export const STARTING_FILES: Record<string, (directory: string) => string | Promise<string>> = {
+  "the setup": () =>
+    siteText({
+      backupDir: "/var/lib/saguin/backups",
+      backupFiles: true,
+      tls: true,
+      remotePage: true,
+      phone: "",
+    }),
   "--init": async (directory) => {
     const text = await written(directory, "--init", directory);
     Deno.writeTextFileSync(`${directory}/users.passwd`, PASSWORDS);

@@ -208,7 +208,11 @@ Deno.test("05 17.51 the manual's steps rename a channel", async () => {
   const [copy, drop] = examples("rfcs/manual/changing-channels.md")
     .filter(({ heading }) => heading === "Rename or drop a channel")
     .map(({ text }) =>
-      text.replace("saguin-data/saguin.db", broker.database).replace(/saguin(?= --)/g, executable())
+      text.replaceAll(/sudo |\/etc\/saguin\//g, "").replace(
+        "/var/lib/saguin/saguin.db",
+        broker.database,
+      )
+        .replace(/saguin(?= --)/g, executable())
         .replace("admin", `ada:${PASSWORD}`).replace("9883", String(plant.where.port))
     );
   const type = async (text: string) => {

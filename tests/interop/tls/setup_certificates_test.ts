@@ -33,7 +33,9 @@ Deno.test("a new name or address renews with the old names, and a temporary addr
   etc.ipv4 = "10.0.0.7";
   assert.match(await etc.setup(), /mqtt.pem, which lacks 10.0.0.7[^]*reload=yes/);
   etc.host = "n".repeat(63);
-  await etc.setup();
+  etc.write("certificate-names", "\nhttp://wrong\r\nMQTT.example.com\r\n203.0.113.5");
+  assert.match(await etc.setup(), /wrong is no host name/);
+  await etc.verify("-verify_hostname mqtt.example.com -verify_ip 203.0.113.5");
   await etc.verify(`-verify_hostname ${etc.host}.local -verify_ip 10.0.0.7`);
   await etc.verify("-verify_hostname gateway.local -verify_ip 192.168.1.10");
   assert.deepEqual(etc.changed(), ["mqtt.pem", "page.pem"]);
