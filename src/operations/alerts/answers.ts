@@ -72,7 +72,7 @@ export interface PhoneOffer {
   readonly topic: string | null;
   /** A name that no bridge has. */
   readonly free_name: string;
-  /** The webhook that already posts to ntfy, and whether its server is ntfy.sh. */
+  /** The webhook that already posts to ntfy, and whether to the public server. */
   readonly configured?: { readonly name: string | null; readonly is_public: boolean };
   /** False while storage fails to keep the broker's own topic. */
   readonly is_stored?: boolean;
