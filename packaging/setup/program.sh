@@ -75,13 +75,14 @@ install_program() {
   fi
   if [ "$INSTALL" != none ]; then install_executable; fi
   if [ -z "$UNIT_FILE" ] || [ "$SITE" = new ]; then make_user_and_folders; fi
-  if [ -n "$ARCHIVE" ] && [ -e $ARCHIVE_MARK ] && [ "$EXECUTABLE" = /usr/bin/saguin ]; then
+  if [ -n "$ARCHIVE" ] && [ "$EXECUTABLE" = /usr/bin/saguin ] && ! is_packaged "$EXECUTABLE"; then
     # The portable file unpacks for all users here, as it does in the package.
     SAGUIN_CACHE=/usr/lib/saguin "$EXECUTABLE" --version >/dev/null ||
       warn "nothing is unpacked in /usr/lib/saguin; the service unpacks into its own cache"
     install_copy "$SCRIPT" /usr/sbin/saguin-setup 755
     install_copy "$ARCHIVE/cgroup.sh" /usr/share/saguin/cgroup.sh 644
-    install_copy "$ARCHIVE/saguin.service" /usr/lib/systemd/system/saguin.service 644
+    # A unit that somebody has put there by hand stays.
+    [ ! -e $ARCHIVE_MARK ] || install_copy "$ARCHIVE/saguin.service" /usr/lib/systemd/system/saguin.service 644
   fi
   program_found=$(command -v saguin) || return 0
   cmp -s "$program_found" "$EXECUTABLE" ||

@@ -2,7 +2,7 @@
 # The last words of a run. A failed write ends the script, which keeps the passwords for the next run.
 
 report() {
-  if systemctl is-enabled saguin.service >/dev/null; then
+  if is_enabled; then
     say "" "saguin is running, and starts at every boot." ""
   else
     say "" "saguin is running. To start it at every boot, run: sudo systemctl enable saguin" ""

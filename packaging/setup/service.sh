@@ -38,6 +38,8 @@ has_own_unit() {
     grep -q -e '^User=' -e '^EnvironmentFile=' -e '^Environment=.*SAGUIN_'
 }
 
+is_enabled() { systemctl is-enabled saguin.service >/dev/null; }
+
 service_pid() { systemctl show -p MainPID --value saguin.service; }
 
 # in_service STEP runs a step of src/cli/setup/in_service.ts, and leaves its output in $WORK/said.

@@ -9,8 +9,11 @@ site_fact() { fact "$1" "$WORK/site"; }
 find_site() {
   inspect_site
   SITE=other
+  # Somebody has put the site to use after an interrupted --from, so its data are no leftovers.
+  if [ -e "$PENDING/restoring" ] && { [ "$(service_pid)" != 0 ] || is_enabled; }; then rm "$PENDING/restoring"; fi
   if [ -e "$PENDING/restoring" ]; then
-    [ -n "$FROM" ] || die "a run with --from was interrupted. Repeat it with --from."
+    [ -n "$FROM" ] || die "a run with --from was interrupted. Repeat it with --from." \
+      "For an empty site instead, first delete $ETC, $DATA and $PENDING."
     SITE=new
   elif [ -e "$MARK" ] && [ "$(site_fact packaged)" = no ]; then
     SITE=ours
