@@ -66,8 +66,10 @@ export function demandStopped(store: string): void {
 }
 
 function querying<T>(path: string, query: (database: DatabaseSync) => T): T {
-  const database = new DatabaseSync(path, { readOnly: true, timeout: 0 });
+  const database = new DatabaseSync(path, { readOnly: true });
   try {
+    // The runtime would wait five seconds for a running broker.
+    database.exec("PRAGMA busy_timeout=0");
     return query(database);
   } finally {
     database.close();
