@@ -143,6 +143,7 @@ function redirect(
     // The certificate is a write, so its birth gains nothing on the direct way.
     pace: undefined,
     orderKey: callback.orderKey,
+    isAmqp: callback.isAmqp,
     withheld: callback.withheld,
     markIn: callback.markIn?.bind(callback),
     taken: callback.taken?.bind(callback),
