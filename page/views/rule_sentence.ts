@@ -63,7 +63,9 @@ export function ruleSentence(subject: string, rule: RuleKeys, preview: PreviewFe
     "p",
     { key: "sentence", id: "rule-sentence", role: "status" },
     missingChoice(rule) ?? [
-      `The alert fires when ${shortened(subject)} ${conditions.join(" or ")}`,
+      `The alert fires when ${shortened(subject)} `,
+      rule.devices && `with the ${rule.by} ${shortened(rule.devices.join(" or "))} `,
+      conditions.join(" or "),
       rule.for && ` for ${rule.for}`,
       verdict(rule, preview),
       ".",

@@ -17,7 +17,7 @@ function oppositeOf(value: string): string | undefined {
   return pair && pair.find((each) => each !== word) + end;
 }
 
-/** Returns the values that were seen. If that is only one of a pair, the other is added. */
+/** Returns the values that were seen. Each of a pair brings its opposite. */
 export function offeredValues(seen: readonly string[]): string[] {
   return [...new Set([...seen, ...seen.flatMap((value) => oppositeOf(value) ?? [])])].sort();
 }

@@ -1,15 +1,29 @@
 /** A new user saves an alert on a phone, and makes only the choices that its form asks for. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
+import * as amqp from "../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../amqp/support/client.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { FirstHour } from "../support/first_hour.ts";
+import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 
 const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 
+/** rtl_433 hears a living room, a garden and a freezer, and repeats each reading. */
+function thermometers(freezer: number) {
+  const round = [[17, 21.4], [88, 6.2], [203, freezer]].map(([id, temperature_C]) => ({
+    model: "Nexus-TH",
+    id,
+    battery_ok: 1,
+    temperature_C,
+  }));
+  return [...round, ...round];
+}
+
 /**
- * The user clicks on `picks` among the values that the form `offers`, or `types` a value.
+ * The user clicks on `picks` among the values that the form `offers`, or `types` a value, and `ticks` a device.
  * `waits` is the form's own period before the alert fires.
  */
 const SCENES = {
@@ -36,6 +50,34 @@ const SCENES = {
     bad: { state: "offline" },
     offers: ["offline", "online"],
     picks: "offline",
+  },
+  "one of three rtl_433 thermometers": {
+    topic: "rtl_433/pi/events",
+    field: "temperature_C",
+    good: thermometers(-19.5),
+    bad: thermometers(-4.5),
+    types: "-12",
+    ticks: "203",
+    waits: "10m",
+  },
+  "a device that died before Save": {
+    topic: "zigbee2mqtt/attic/availability",
+    isRetained: true,
+    isDead: true,
+    good: { state: "online" },
+    bad: { state: "offline" },
+    offers: ["offline", "online"],
+    picks: "online",
+    waits: "2m",
+  },
+  "an AMQP sender": {
+    topic: "plant/boiler",
+    field: "fault",
+    isAmqp: true,
+    good: { pressure: 1.8, fault: 0 },
+    bad: { pressure: 0.4, fault: 1 },
+    offers: ["0", "1"],
+    picks: "1",
   },
   "a float switch that sends 1 and 0": {
     topic: "well/float",
@@ -67,7 +109,7 @@ const SCENES = {
   },
 };
 
-export const SCENES_OF_CI = ["a leak sensor"];
+export const SCENES_OF_CI = ["a leak sensor", "a device that died before Save"];
 export const OTHER_SCENES = Object.keys(SCENES).filter((name) => !SCENES_OF_CI.includes(name));
 
 /** Nothing may cover the element, and the user must not have to scroll to it. */
@@ -79,7 +121,10 @@ function isInView(browser: Browser, id: string): Promise<boolean> {
   }`);
 }
 
-async function choose(browser: Browser, { offers, picks, types, waits = "" }): Promise<void> {
+async function choose(
+  browser: Browser,
+  { offers, picks, types, ticks, waits = "" },
+): Promise<void> {
   const typed = (name: string) =>
     browser.evaluate(`document.querySelector("dialog [name=${name}]").value`);
   if (offers) {
@@ -91,6 +136,7 @@ async function choose(browser: Browser, { offers, picks, types, waits = "" }): P
   }
   if (picks) await browser.click(`#seen-values :has-text("${picks}")`);
   else await browser.fill("dialog [name=limit]", types);
+  if (ticks) await browser.click(`#rule-devices [value="${ticks}"]`);
   assert.equal(await typed("for"), waits);
   // The test cannot wait for minutes. Without the period, a false alert would also come at once.
   if (waits) await browser.fill("dialog [name=for]", "");
@@ -100,6 +146,10 @@ export async function playScenes(t: Deno.TestContext, names: readonly string[]):
   using receiver = new Receiver();
   await using hour = new FirstHour();
   const { device, operator } = await hour.init();
+  const amqpPort = freePort();
+  hour.edit((text) =>
+    text.replace(/^broker:\n/m, `$&  amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}\n`)
+  );
   await hour.start("-c saguin.yaml");
   await using browser = Browser.start();
   const url = `http://127.0.0.1:${hour.page}/`;
@@ -110,6 +160,11 @@ export async function playScenes(t: Deno.TestContext, names: readonly string[]):
   assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
   Deno.mkdirSync(SHOTS, { recursive: true });
 
+  const sendByAmqp = async (topic: string, payload: string) => {
+    using client = await AmqpClient.connected(amqpPort, { user: device.userName, ...device });
+    await client.call(amqp.confirmSelect(1), "select-ok");
+    await client.call(amqp.publish(1, "amq.topic", topic.replaceAll("/", "."), payload), "ack");
+  };
   const told = () => receiver.posts.map(({ body }) => JSON.parse(String(body)));
   /** A test message follows all earlier alerts to the webhook. */
   const alertsSoFar = async () => {
@@ -123,31 +178,48 @@ export async function playScenes(t: Deno.TestContext, names: readonly string[]):
 
   for (const name of names) {
     await t.step(name, async () => {
-      const { topic, field = "", good, bad, isRetained } = SCENES[name];
+      const { topic, field = "", good, bad, ticks, isRetained, isDead, isAmqp } = SCENES[name];
       const send = async (messages) => {
         for (const message of [messages].flat()) {
           const payload = typeof message === "string" ? message : JSON.stringify(message);
-          await hour.publish(device, topic, payload, isRetained);
+          if (isAmqp) await sendByAmqp(topic, payload);
+          else await hour.publish(device, topic, payload, isRetained);
         }
       };
       receiver.posts.length = 0;
-      await send(good);
+      await send(isDead ? bad : good);
       await browser.go(`${url}#topics?${new URLSearchParams({ topic, field })}`);
+      if (ticks) {
+        await browser.until("#keep-history", "will store");
+        await send(good);
+        await browser.until("#device-fields summary", "id");
+      }
       await browser.click("#save-history");
       await browser.click("#plot:has([data-kind]) #add-alert");
       await choose(browser, SCENES[name]);
-      await browser.until("#rule-sentence", "^The alert fires when .*, and would not fire");
+      const verdict = isDead ? "would fire now" : "would not fire";
+      await browser.until(
+        "#rule-sentence",
+        `^The alert fires when .*${ticks ?? ""}.*, and ${verdict}`,
+      );
       await browser.evaluate("scrollTo(0, 0)");
       await browser.screenshot(`${SHOTS}offered-${name.replace(/\W+/g, "-")}.png`, phone.height);
       for (const id of ["rule-sentence", "confirm"]) assert.ok(await isInView(browser, id), id);
+      if (isDead) await browser.fill("dialog [name=keep_firing_for]", "");
       await browser.click("#confirm");
       await browser.until("dialog h2", "is saved");
 
-      await send(good);
-      assert.deepEqual(await alertsSoFar(), []);
-      await send(bad);
+      if (!isDead) {
+        await send(good);
+        assert.deepEqual(await alertsSoFar(), []);
+        await send(bad);
+      }
       await until("the alert", () => told().some(({ state }) => state === "firing"));
-      assert.deepEqual(await alertsSoFar(), [["firing", topic, undefined]]);
+      assert.deepEqual(await alertsSoFar(), [["firing", topic, ticks]]);
+      if (isDead) {
+        await send(good);
+        await until("the resolution", () => told().at(-1).state === "resolved");
+      }
       assert.deepEqual((await browser.heard()).complaints, []);
     });
   }
