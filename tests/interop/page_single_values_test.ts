@@ -28,6 +28,7 @@ Deno.test("the page shows each topic by its own values", async (t) => {
   const go = (place: string) => browser.evaluate(`location.hash = "${place}"`);
   const expectRule = async (pattern: string) => {
     await browser.click("#add-alert");
+    if (pattern.endsWith("equals: Home")) await browser.click("#seen-values :text-is('Home')");
     await browser.until("dialog", pattern);
     await browser.press("Escape");
   };
@@ -38,7 +39,7 @@ Deno.test("the page shows each topic by its own values", async (t) => {
     await expectRule("value: number, above: 51.2346,");
     await go("topics?topic=wrapped/place");
     await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
-    await expectRule('Home[^]*value: text, equals: ""');
+    await expectRule("value: text, equals: Home");
     await publish("meter", '{"power": 19.0028624843485}');
     await go("overview");
     await browser.until("main", "power 19.0029");
