@@ -22,7 +22,8 @@ DATABASE_TESTS := $(filter tests/interop/ledger/% tests/interop/postgresql/%,$(A
 INTEROP_TESTS := $(DATABASE_TESTS)
 INTEROP_TESTS += $(filter-out $(INTEROP_TESTS),$(filter tests/interop/%,$(ALL_TESTS)))
 BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
-OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
+SYSTEMD_TESTS := $(filter tests/packaging/machine/%,$(ALL_TESTS))
+OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS) $(SYSTEMD_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
 # The tests of storage and of the protocols wait longest, so they come first.
 QUICK_TESTS := $(filter-out $(LONG_TESTS),$(filter tests/amqp/% tests/storage/% tests/wire/%,$(OWN_TESTS)))

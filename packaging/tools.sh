@@ -5,6 +5,7 @@
 #     packaging/tools.sh linux-x86_64 ...   a C compiler for that target of packaging/targets.ts
 #     packaging/tools.sh deb                what makes a Debian package
 #     packaging/tools.sh test               an emulator with a C library, and what makes a small Debian and an ext4 image
+#     packaging/tools.sh systemd            what boots that Debian as a machine
 set -eu
 
 missing=""
@@ -52,8 +53,13 @@ for what in "$@"; do
     need /usr/aarch64-linux-gnu/lib/libc.so.6 libc6-arm64-cross
     need /usr/aarch64-linux-gnu/lib/libgcc_s.so.1 libgcc-s1-arm64-cross
     ;;
+  systemd)
+    need qemu-system-x86_64 qemu-system-x86
+    need /sbin/mkfs.vfat dosfstools
+    need socat socat
+    ;;
   *)
-    echo "tools.sh: \"$what\" is no target, nor deb nor test" >&2
+    echo "tools.sh: \"$what\" is no target, nor deb, test or systemd" >&2
     exit 1
     ;;
   esac

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { machineImage, onHost } from "./image.ts";
 
 export const PHONE_URL = "http://127.0.0.1:8099/alerts";
-/** This only ends a test that hangs. No step takes a tenth of it on a busy host. */
+/** This only ends a test that hangs. The setup can take a third of it on a busy host. */
 const HUNG_MS = 60 * 60_000;
 
 const pause = (ms) => new Promise((done) => setTimeout(done, ms));
@@ -19,7 +19,7 @@ export async function makeUsbDisk(file, type = "ext4") {
   return file;
 }
 
-export class Machine {
+export class QemuMachine {
   #qemu;
 
   constructor(readonly folder: string) {}
@@ -28,7 +28,7 @@ export class Machine {
    * Boots from the folder's card, which is new at the first time. The machine reads `shared` as /host.
    * `ports` maps loopback ports of the host to its own.
    */
-  async boot({ shared, name = "gateway", usbDisk = undefined, ports = {} }) {
+  async boot({ shared, name = "gateway", usbDisk = undefined, ports = {}, daysAhead = 0 }) {
     const image = await machineImage();
     await Deno.mkdir(this.folder, { recursive: true });
     if (!existsSync(this.#path("card"))) {
@@ -46,6 +46,7 @@ export class Machine {
       `net.ifnames=0 systemd.firstboot=off systemd.service_watchdogs=no systemd.hostname=${name}`;
     const args = [
       ["-nodefaults", "-display", "none", "-cpu", "Nehalem", "-m", "1536", "-device", "virtio-rng"],
+      ["-rtc", `base=${new Date(Date.now() + daysAhead * 86_400_000).toISOString().slice(0, 19)}`],
       ["-kernel", join(image, "kernel"), "-initrd", join(image, "initrd"), "-append", kernelLine],
       ["-drive", "file=card,format=raw,if=virtio,cache=unsafe", "-device", "qemu-xhci"],
       ["-nic", `user,model=virtio-net-pci,restrict=on,ipv6=off${forwards.join("")}`],
@@ -80,7 +81,7 @@ export class Machine {
 
   /** Repeats a script until it succeeds, and returns its output. */
   async until(script) {
-    for (const began = Date.now(); Date.now() - began < HUNG_MS; await pause(2000)) {
+    for (const began = Date.now(); Date.now() - began < HUNG_MS; await pause(5000)) {
       const { code, output } = await this.attempt(script);
       if (code === 0) return output;
     }

@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { Machine, makeUsbDisk, PHONE_URL } from "./machine.ts";
+import { makeUsbDisk, PHONE_URL, QemuMachine } from "./machine.ts";
 
 const USAGE = `usage: machine FOLDER COMMAND
 
@@ -17,7 +17,7 @@ const USAGE = `usage: machine FOLDER COMMAND
 In the machine, ${PHONE_URL} is a mock phone that writes to /var/log/phone.`;
 
 const [folder = ".", command, ...words] = Deno.args;
-const machine = new Machine(resolve(folder));
+const machine = new QemuMachine(resolve(folder));
 
 if (command === "up" && words.length > 0) {
   const ports = Object.fromEntries(words.slice(1).map((pair) => pair.split(":")));
