@@ -6,7 +6,7 @@ import {
   measuredFirst,
   soundsLikeState,
 } from "../../src/operations/topics/measurements.ts";
-import { isSameField, visitValues } from "../../src/operations/topics/values.ts";
+import { isSameField, isStateValue, visitValues } from "../../src/operations/topics/values.ts";
 import { code, errorText } from "../closed.ts";
 import {
   actionButton,
@@ -115,9 +115,15 @@ function lastMessage(topic: Topic): Content {
   );
 }
 
+/** Leaves out the numbers that end in NUL, which the route lists as states too. */
+function statesOf({ states }: Topic) {
+  return states.filter(([, value]) => isStateValue(value));
+}
+
 /** Returns the fields of the last message that are worth a button, and the other texts and times. */
-function fieldsOf({ numbers, states, message }: Topic): [fields: string[], others: string[]] {
-  const texts = states.map(([name]) => name);
+function fieldsOf(topic: Topic): [fields: string[], others: string[]] {
+  const { numbers, message } = topic;
+  const texts = statesOf(topic).map(([name]) => name);
   const names = numbers.map(([name]) => name);
   const atMs = Date.parse(message?.at ?? "");
   const measured = names.filter((_, i) => !isTimeOfReceipt(numbers[i][1], atMs));
@@ -161,8 +167,8 @@ interface OlderPlot {
 let opened: { topic: string; field?: string } | undefined;
 
 /** Returns the column that stores a field of the last message. */
-function columnOf({ columns }: OpenTable, { states }: Topic, field: string): string | undefined {
-  const isState = states.some(([name]) => name === field);
+function columnOf({ columns }: OpenTable, topic: Topic, field: string): string | undefined {
+  const isState = statesOf(topic).some(([name]) => name === field);
   return columns.find((column) =>
     !column.level && (isNumber(column) || isState && column.type === "TEXT") &&
     isSameField(column.path?.join(".") ?? column.name, field)
@@ -171,7 +177,7 @@ function columnOf({ columns }: OpenTable, { states }: Topic, field: string): str
 
 /** Returns the field of the last message that a column stores, with its value. */
 function fieldBehind(topic: Topic, open: OpenTable, column: string) {
-  return [...topic.states, ...topic.numbers].find(([name]) =>
+  return [...statesOf(topic), ...topic.numbers].find(([name]) =>
     columnOf(open, topic, name) === column
   );
 }
@@ -213,14 +219,14 @@ function valuePlot(topic: Topic, open: OpenTable, chosen: PlotSource, footer: Co
       ? ownPlot(topic, chosen, undefined, choice)
       : plotSectionOf({ ...chosen, table: open.table, source: "rows" }, () => choice);
   }
-  const value = [...topic.states, ...topic.numbers].find(([name]) => name === key)?.[1];
+  const value = [...statesOf(topic), ...topic.numbers].find(([name]) => name === key)?.[1];
   const current = value === undefined ? undefined : { value, source } as const;
   const older = olderPlot(topic, open.table, key, chosen);
   return singleValuePlot(open, chosen, { current, choice, footer, ...older });
 }
 
-function isQuotedNumber({ quoted, states }: Topic, field: string): boolean {
-  return new Map(quoted).has(field) && !new Map(states).has(field);
+function isQuotedNumber(topic: Topic, field: string): boolean {
+  return new Map(topic.quoted).has(field) && !new Map(statesOf(topic)).has(field);
 }
 
 interface TopicHistory {

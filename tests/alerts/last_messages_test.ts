@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { offeredValues } from "../../page/views/state_values.ts";
 import { kindOfValues } from "../../src/operations/tables/value_kind.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
+import { basic } from "../support/http.ts";
 import { InProcessServer } from "../support/server.ts";
 import { said } from "./sparkplug_site.ts";
 
@@ -71,11 +72,15 @@ Deno.test("a preview reads a bounded number of last messages, and only for those
   assert.deepEqual(await shownTo("messages"), [200, ["9"], false]);
 });
 
-Deno.test("a number that ends in NUL is a number for the page", async () => {
-  await using server = await InProcessServer.start({ ingest: INGEST });
+Deno.test("a number that ends in NUL is a number for the page, and keeps its place for programs", async () => {
+  const channels = "log: {type: append, filter: probe}";
+  await using server = await InProcessServer.start({ channels });
   await server.publish(["probe", "21.5\0\0"]);
   const { numbers, states } = await server.answer("messages/last?topic=probe");
-  assert.deepEqual([numbers, states], [[["payload", 21.5]], []]);
+  assert.deepEqual([numbers, states], [[["payload", 21.5]], [["payload", "21.5\0\0"]]]);
+  const url = `http://127.0.0.1:${server.operationsPort}/v1/operations/messages/csv?topic=probe`;
+  const csv = await fetch(url, { headers: basic("operator", "secret") });
+  assert.match(await csv.text(), /^_time,_offset,/);
   assert.equal(kindOfValues(["21.5\0", "nan\0", "unknown\0"]), "number");
 });
 

@@ -83,11 +83,25 @@ export function numbersIn(payload: Uint8Array): Map<string, number> {
 /** The text of a state is cut after this many characters. */
 export const LONGEST_STATE = 64;
 
-/** Returns the fields that are short texts or booleans, which a plot can show as states. */
+/** Programs read a number that ends in NUL among the states, and find no column for it in a CSV file. */
+const hasNul = (value: PayloadValue) => typeof value === "string" && value.includes("\0");
+
+/** Returns the names of the fields that a CSV export has columns for. */
+export function csvColumnsIn(payload: Uint8Array): string[] {
+  const names = new Set<string>();
+  visitFields(payload, (name, value) => {
+    if (numberOf(value) !== undefined && !hasNul(value) && names.size < MOST_FIELDS) {
+      names.add(name);
+    }
+  });
+  return [...names];
+}
+
+/** Returns the fields that are short texts or booleans. */
 export function statesIn(payload: Uint8Array): Map<string, string> {
   const states = new Map<string, string>();
   visitFields(payload, (name, value) => {
-    const isState = isStateValue(value) && String(value).length <= LONGEST_STATE;
+    const isState = (isStateValue(value) || hasNul(value)) && String(value).length <= LONGEST_STATE;
     if (isState && states.size < MOST_FIELDS) states.set(name, String(value));
   });
   return states;

@@ -23,6 +23,7 @@ import { currentValue } from "./current_value.ts";
 import { deviceFields, lineName, MOST_DEVICES, POINTS_PER_DEVICE } from "./device_fields.ts";
 import { FieldSeries } from "./field_series.ts";
 import {
+  csvColumnsIn,
   firstToPlot,
   LONGEST_STATE,
   MOST_FIELDS,
@@ -355,9 +356,7 @@ export class TopicRequest {
     const format = CSV_FORMATS.find((each) => each === query.get("format")) ?? "csv";
     const zone = format === "csv" ? UTC : parameter(() => readZone(query));
     const stored = await this.#stored();
-    const names = (await this.#sample()).reverse().flatMap((
-      { payload },
-    ) => [...numbersIn(payload).keys()]);
+    const names = (await this.#sample()).reverse().flatMap(({ payload }) => csvColumnsIn(payload));
     const columns = [...new Set(names)].slice(0, MOST_FIELDS);
     const reservation = reserveForAnswer(WORK_BYTES);
     return {
