@@ -138,6 +138,8 @@ function deviceList(rule: RuleKeys, body: RulePreview): Content {
     h("ul", { key: "devices" }, devices.map((device) => deviceLine(rule, device))),
     total > devices.length &&
     h("p.about", null, `${exact(total - devices.length)} more are not listed.`),
+    rule.devices === undefined &&
+    h("p.about", null, "A device without a reading in the table is not yet watched."),
     rule.silent_for !== undefined &&
     h(
       "p.about",
