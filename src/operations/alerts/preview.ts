@@ -14,9 +14,8 @@ import type { Clock } from "../../platform/time/clock.ts";
 import { BadParameter } from "../tables/parameters.ts";
 import type { RulePreview } from "./answers.ts";
 import { deviceChoices } from "./choices.ts";
-import { lastMessagesAsRows, type VisibleMessages } from "./last_messages.ts";
-import { retainedRowsFor } from "./retained.ts";
 import { sampleOf } from "./sample.ts";
+import { lastMessagesAsRows, retainedRowsFor, type VisibleMessages } from "./unstored_rows.ts";
 
 const MOST_LISTED = 100;
 const WORK_BYTES = 8 * 1024 * 1024;

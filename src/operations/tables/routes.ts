@@ -26,7 +26,7 @@ import {
 } from "../../listeners/http/message.ts";
 import { Spool } from "../../listeners/http/spool.ts";
 import { MESSAGES } from "../../auth/scopes.ts";
-import type { VisibleMessages } from "../alerts/last_messages.ts";
+import type { VisibleMessages } from "../alerts/unstored_rows.ts";
 import type { OperationsCall } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { DeviceList, parametersOfLast } from "./devices.ts";

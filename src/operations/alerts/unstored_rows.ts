@@ -1,4 +1,4 @@
-/** Lets a preview read the last messages of topics as if a table had stored them. */
+/** Lets a preview read retained and last messages as if a table had stored them. */
 import { watchedTopic } from "../../alerts/watched_topic.ts";
 import type { AlertRule } from "../../config/resolve/alerts.ts";
 import type { UnstoredRow } from "../../ingest/copies.ts";
@@ -7,10 +7,10 @@ import { LONGEST_READ_BYTES } from "../../ingest/payloads/decoded.ts";
 import type { Pace } from "../../platform/async/pace.ts";
 import { fromMilliseconds } from "../../platform/time/clock.ts";
 import { type Message, newMessage } from "../../storage/record.ts";
-import { matches } from "../../topics/filter.ts";
+import { isAlert, matches } from "../../topics/filter.ts";
 import type { SeenTopic } from "../topics/seen.ts";
 
-const MOST_READ = { topics: 200, bytes: LONGEST_READ_BYTES, rows: 5_000 };
+const MOST_READ = { topics: 200, retained: 1_000, bytes: LONGEST_READ_BYTES, rows: 5_000 };
 
 /** The messages that the caller may see. */
 export interface VisibleMessages {
@@ -19,13 +19,43 @@ export interface VisibleMessages {
   readonly visitLast: (each: (seen: SeenTopic, atMs: number) => void) => Promise<void>;
 }
 
+interface PreviewRows {
+  readonly rows: readonly UnstoredRow[];
+  readonly isCut: boolean;
+}
+
+/**
+ * Returns the rows of the retained messages that a rule would judge once it is saved.
+ * @param mayRead undefined unless the rule will be saved with `"retained": true`.
+ * @throws StorageFailure
+ */
+export async function retainedRowsFor(
+  { table, topic }: AlertRule,
+  { retained }: Ingest,
+  mayRead: ((topic: string) => boolean) | undefined,
+): Promise<PreviewRows> {
+  const rows: UnstoredRow[] = [];
+  const isShown = await retained?.isTakenBy(table) ? () => true : mayRead;
+  if (retained === undefined || isShown === undefined) return { rows, isCut: false };
+  let [messages, characters] = [0, 0];
+  const goesOn = (more: number) => (messages += more) <= MOST_READ.retained;
+  for await (const row of retained.unstored(table, topic, goesOn)) {
+    characters += row.doc.length;
+    if (rows.length === MOST_READ.rows || characters > MOST_READ.bytes) {
+      return { rows, isCut: true };
+    }
+    if (isShown(row.topic) && !isAlert(row.topic)) rows.push(row);
+  }
+  return { rows, isCut: messages > MOST_READ.retained };
+}
+
 /** Returns the rows that the last messages of a rule's topics would give. It stores nothing. */
 export async function lastMessagesAsRows(
   rule: AlertRule,
   ingest: Ingest,
   visit: VisibleMessages["visitLast"],
   pace: Pace,
-): Promise<{ readonly rows: readonly UnstoredRow[]; readonly isCut: boolean }> {
+): Promise<PreviewRows> {
   const table = ingest.tables.findIndex(({ name }) => name === rule.table);
   const { routes } = ingest.tables[table];
   const routeOf = (topic: string) => routes.find(({ filter }) => matches(filter, topic));
