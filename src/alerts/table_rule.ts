@@ -123,11 +123,13 @@ export class TableRule {
   }
 
   /** Takes the rows of a message that came before its route, and so shows no life at present. */
-  takeRetained(rows: readonly WatchedRow[]): void {
+  takeRetained(rows: readonly WatchedRow[], isDismissed: (device: DeviceName) => boolean): void {
     const { rule, watch } = this;
     const news = rows.flatMap((row) => {
       const reading = row.readingFor(rule);
-      const isNew = reading && reading.receivedAt > (watch.find(reading)?.receivedAt ?? -Infinity);
+      if (reading === undefined) return [];
+      const knownAt = watch.find(reading)?.receivedAt;
+      const isNew = knownAt === undefined ? !isDismissed(reading) : reading.receivedAt > knownAt;
       return isNew ? { row, reading } : [];
     });
     for (const { row, reading } of news) {
@@ -319,8 +321,14 @@ export class TableRule {
 
   /** Takes the last stored readings. Only a new or changed condition judges them. */
   recall(readings: LastReadings, isDismissed: (device: DeviceName) => boolean): void {
+    for (const _ of this.recallInSteps(readings, isDismissed));
+  }
+
+  /** Like `recall`, but it yields between devices. New readings may come there, as during the search. */
+  *recallInSteps(readings: LastReadings, isDismissed: (device: DeviceName) => boolean) {
     const { rule, watch } = this;
     for (const reading of readings.values()) {
+      yield;
       if (isAlert(reading.topic)) continue;
       this.matched = true;
       const device = this.#deviceOf(reading, watch.find(reading));
@@ -341,6 +349,7 @@ export class TableRule {
         const holds = meets(rule, device.value);
         if (holds !== device.holds) watch.judge(device, holds);
       }
+      yield;
     }
     expectListed(rule, watch);
   }

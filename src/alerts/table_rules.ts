@@ -2,6 +2,7 @@ import type { AlertRule } from "../config/resolve/alerts.ts";
 import type { Context } from "../broker/context.ts";
 import type { Sending } from "../broker/publishing/copies.ts";
 import { LONGEST_READ_BYTES } from "../ingest/payloads/decoded.ts";
+import { Pace } from "../platform/async/pace.ts";
 import { Serial } from "../platform/async/serial.ts";
 import { errorText } from "../platform/log/log.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
@@ -19,7 +20,7 @@ import { expectListed } from "./listed_devices.ts";
 import { type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
-import { lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
+import { type LastReadings, lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
 import { SuspendedRules } from "./suspended_rules.ts";
 import { MOST_DEVICES, TableRule } from "./table_rule.ts";
 import { UnstoredReadings, watchedRowOf } from "./unstored_readings.ts";
@@ -143,8 +144,7 @@ export class TableRules {
 
   async #recall(table: string, asked: readonly TableRule[]): Promise<void> {
     const store = await this.store();
-    const inForce = (each: TableRule) => this.#rules.get(each.rule.name) === each;
-    const all = asked.filter(inForce);
+    const all = asked.filter((each) => this.#isInForce(each));
     const rules = all.map(({ rule }) => rule);
     // These are read first, so that a message that gets its row meanwhile is not missed.
     const unstored = [];
@@ -164,15 +164,9 @@ export class TableRules {
     for (const [i, watched] of all.entries()) {
       const rule = rules[i];
       const others = lastRows[i] ?? [];
-      if (this.#stopped) return;
-      // A reload that has changed the condition in the meantime reads the rows once more.
-      if (!inForce(watched) || signatureOf(watched.rule) !== signatureOf(rule)) continue;
       const isNew = watched.judging;
       const readings = unstored[i].laidOver(new Map([...others, ...found[i]]));
-      watched.recall(readings, (name) => this.isDismissed(table, name));
-      watched.judging = watched.watch.paused = false;
-      watched.rows = "read";
-      this.#sign("rule", rule);
+      if (!await this.#apply(watched, rule, readings)) continue;
       // The check of the configuration cannot know the topics of devices or the keys of payloads.
       if (watched.matched) continue;
       const topic = watched.awaitedTopic = rule.topic;
@@ -193,10 +187,36 @@ export class TableRules {
     }
   }
 
-  async #unstoredFor({ rule, judging }: TableRule): Promise<UnstoredReadings> {
-    const readings = new UnstoredReadings(rule);
+  /** A reload that has changed the condition of `rule` in the meantime reads the rows once more. */
+  #isInForce(watched: TableRule, rule = watched.rule): boolean {
+    return !this.#stopped && this.#rules.get(rule.name) === watched &&
+      signatureOf(watched.rule) === signatureOf(rule);
+  }
+
+  /** Gives a rule its last readings without holding up publishers. Resolves to false if it is gone. */
+  async #apply(watched: TableRule, rule: AlertRule, readings: LastReadings): Promise<boolean> {
+    if (!this.#isInForce(watched, rule)) return false;
+    const pace = new Pace(this.context.clock);
+    for (const _ of watched.recallInSteps(readings, (name) => this.isDismissed(rule.table, name))) {
+      const pause = pace.yieldIfDue();
+      if (pause === undefined) continue;
+      this.deps.journal.flush();
+      await pause;
+      if (!this.#isInForce(watched, rule)) return false;
+    }
+    watched.judging = watched.watch.paused = false;
+    watched.rows = "read";
+    this.#sign("rule", rule);
+    return true;
+  }
+
+  /** A rule forgets a dismissed device without a reading, whose message would then raise its alert again. */
+  async #unstoredFor({ rule, judging, watch }: TableRule): Promise<UnstoredReadings> {
+    const isWanted = (name: DeviceName) => judging || watch.find(name)?.dismissed === true;
+    const readings = new UnstoredReadings(rule, isWanted);
+    const wantsAny = judging || watch.devices.values().some(({ dismissed }) => dismissed);
     const retained = this.ingest()?.retained;
-    if (!judging || !await retained?.isTakenBy(rule.table)) return readings;
+    if (!wantsAny || !await retained?.isTakenBy(rule.table)) return readings;
     const goesOn = () => !this.#stopped && readings.size <= MOST_DEVICES;
     for await (const row of retained!.unstored(rule.table, rule.topic, goesOn)) readings.add(row);
     return readings;
@@ -208,7 +228,7 @@ export class TableRules {
       .filter(({ judging, rule: { name } }) => !judging && name === (onlyRule ?? name));
     if (rules.length === 0 || this.#stopped) return;
     const rows = rowsOf().filter(({ topic }) => !isAlert(topic)).map(watchedRowOf);
-    for (const rule of rules) rule.takeRetained(rows);
+    for (const rule of rules) rule.takeRetained(rows, (name) => this.isDismissed(table, name));
     this.deps.journal.flush();
   }
 

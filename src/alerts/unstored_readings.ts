@@ -1,7 +1,7 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import type { UnstoredRow } from "../ingest/copies.ts";
 import { crc32c } from "../storage/hashes/crc32c.ts";
-import { deviceKey, type WatchedRow } from "./readings.ts";
+import { deviceKey, type DeviceName, type WatchedRow } from "./readings.ts";
 import { type LastReadings, storedRow } from "./stored_rows.ts";
 
 const encoder = new TextEncoder();
@@ -14,7 +14,10 @@ export function watchedRowOf(row: UnstoredRow): WatchedRow {
 export class UnstoredReadings {
   readonly #last: LastReadings = new Map();
 
-  constructor(private readonly rule: AlertRule) {}
+  constructor(
+    private readonly rule: AlertRule,
+    private readonly isWanted: (device: DeviceName) => boolean = () => true,
+  ) {}
 
   get size(): number {
     return this.#last.size;
@@ -22,7 +25,7 @@ export class UnstoredReadings {
 
   add(row: UnstoredRow): void {
     const reading = watchedRowOf(row).readingFor(this.rule);
-    if (reading === undefined) return;
+    if (reading === undefined || !this.isWanted(reading)) return;
     const { condition, value } = this.rule;
     // Only a rule on silence without a value finds a device by its stored Will.
     if (condition.kind === "silence" && reading.role === "will" && value) return;
