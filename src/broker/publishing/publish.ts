@@ -70,6 +70,7 @@ export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
 /** Is told of each accepted publish. */
 interface PublishObserver {
   readonly published: (message: AcceptedMessage, clientId: string, isAmqp?: boolean) => void;
+  isOutdated(retained: Pick<BorrowedMessage, "topic" | "payload">): boolean;
 }
 
 /** Retains a certificate of each Sparkplug birth. */
@@ -117,6 +118,11 @@ export class Publisher implements Pipeline {
 
   observe(observer: PublishObserver): void {
     this.#observer = observer;
+  }
+
+  /** Returns true if another payload without the RETAIN flag is known to have followed a message. */
+  isOutdated(retained: BorrowedMessage): boolean {
+    return this.#observer?.isOutdated(retained) ?? false;
   }
 
   /**

@@ -48,7 +48,11 @@ export function failure(what: string): (error: unknown) => never {
 }
 
 /** What became of the retained messages that a save has asked for. */
-export interface RetainedOutcome extends Record<"stored" | "skipped" | "expired", number> {
+export interface RetainedOutcome {
+  stored: number;
+  /** Those whose time lies outside of what the table keeps. Rules still judge them. */
+  skipped: number;
+  expired: number;
   /** False while the work goes on. */
   done: boolean;
   error?: string;

@@ -1,5 +1,6 @@
 /** Reads the message that the broker holds as the state of each topic, wherever that is stored. */
 import type { Channel } from "../../broker/channels/channel.ts";
+import type { Publisher } from "../../broker/publishing/publish.ts";
 import type { Routes } from "../../broker/routes.ts";
 import type { AppendStore, LatestStore } from "../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
@@ -12,6 +13,7 @@ const SEARCHED_RECORDS = 10_000;
 export interface MessageHolders {
   readonly routes: Routes<Channel>;
   readonly retained: LatestStore;
+  readonly publisher: Pick<Publisher, "isOutdated">;
 }
 
 /**

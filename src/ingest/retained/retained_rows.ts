@@ -3,10 +3,14 @@
  *
  * A message is missing if it is newer than its topic's last row. `store` makes rows of those that the
  * table can keep. Rules and previews read the rest with `unstored`, so an alert needs no row.
+ *
+ * A message is outdated if one without the RETAIN flag has followed it, as an `online` may follow a
+ * retained Will. `store` notes that, because a restart or retention removes the evidence.
  */
 import type { Context } from "../../broker/context.ts";
 import { atFirstReceipt } from "../../broker/first_receipt.ts";
 import { isExpired } from "../../broker/session/delivery.ts";
+import type { RetainedOutcome } from "../../config/edits/change.ts";
 import { Pace } from "../../platform/async/pace.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
@@ -34,14 +38,6 @@ const COMMIT_BYTES = 512 * 1024;
 /** Beyond this many topics that were published during the work, it waits for their rows instead. */
 const MOST_LIVE_TOPICS = 10_000;
 
-/** What became of the missing messages. */
-export interface RetainedCounts {
-  stored: number;
-  /** Those whose time lies outside of what the table keeps. Rules still judge them. */
-  skipped: number;
-  expired: number;
-}
-
 interface MissingMessage {
   readonly message: Message;
   readonly route: OrderedRoute;
@@ -60,7 +56,7 @@ interface SavedPart {
 interface RetainedFill {
   readonly table: number;
   readonly saved: SavedPart;
-  readonly counts: RetainedCounts;
+  readonly counts: RetainedOutcome;
   /** The rollups that may count rows which are gone. */
   readonly rollups: KeptRollup[];
   /** These have a newer row, which a read may not show yet. */
@@ -118,7 +114,7 @@ export class RetainedRows {
     const pace = new Pace(this.context.clock);
     for await (const page of this.#pages(table, filter)) {
       if (!goesOn(page.length)) return;
-      for (const { message } of await this.#missingIn(table, page)) {
+      for (const { message } of (await this.#classify(table, page)).missing) {
         if (!this.#isExpired(message)) yield* this.ingest.unstoredRowsOf(message, table);
         await pace.yieldIfDue();
       }
@@ -130,7 +126,7 @@ export class RetainedRows {
    * @param counts is updated as the work goes on
    * @throws StorageFailure, or an Error at a stop
    */
-  async store(name: string, saved: SavedPart, counts: RetainedCounts) {
+  async store(name: string, saved: SavedPart, counts: RetainedOutcome) {
     const table = this.#placeOf(name);
     const fill: RetainedFill = { table, saved, counts, rollups: [], liveTopics: new Set() };
     const pages = this.#pages(table);
@@ -162,10 +158,11 @@ export class RetainedRows {
   async #storePage(fill: RetainedFill, page: Message[]): Promise<void> {
     const { ingest } = this;
     const { table, counts, saved } = fill;
+    const { name } = ingest.tables[table];
     const pace = new Pace(this.context.clock);
     const writes: Promise<void>[] = [];
     let bytes = 0;
-    const missing = await this.#missingIn(table, page);
+    const { missing, outdated } = await this.#classify(table, page);
     const fitting = await this.#fitting(fill, missing);
     for (const { message, message: { topic }, route } of missing) {
       await pace.yieldIfDue();
@@ -178,11 +175,7 @@ export class RetainedRows {
       const isForAll = fits || saved.filter !== undefined && matches(saved.filter, topic);
       if (isForAll || saved.rule !== undefined) {
         const rows = () => ingest.unstoredRowsOf(message, table);
-        ingest.watcher?.takeRetained(
-          ingest.tables[table].name,
-          rows,
-          isForAll ? undefined : saved.rule,
-        );
+        ingest.watcher?.takeRetained(name, rows, isForAll ? undefined : saved.rule);
       }
       if (!fits) counts.skipped++;
       // After a failure the search goes on for the rules alone.
@@ -196,6 +189,8 @@ export class RetainedRows {
       await Promise.all(writes);
     }
     await Promise.all(writes);
+    await this.#notes.noteOmitted(name, await this.#notes.withoutOmitted(name, outdated))
+      .catch((error) => void (fill.failure ??= error));
   }
 
   /** The rows of one message commit together, so a kill leaves all of them or none. */
@@ -242,7 +237,7 @@ export class RetainedRows {
     return !isSaved ? erase() : this.#inTurn(table, async () => {
       const chosen = await this.#chosen(table, choice).catch(warn);
       const erased = await erase();
-      await this.#notes.noteDeleted(name, chosen ?? []).catch(warn);
+      await this.#notes.noteOmitted(name, chosen ?? []).catch(warn);
       return erased;
     });
   }
@@ -285,20 +280,26 @@ export class RetainedRows {
     }
   }
 
-  async #missingIn(table: number, page: Message[]): Promise<MissingMessage[]> {
-    const { ingest } = this;
+  async #classify(table: number, page: Message[]) {
+    const { ingest, holders: { publisher, routes } } = this;
     const { name } = ingest.tables[table];
     const last = await lastRowTimes(ingest.store, name, page);
     const now = this.context.clock.wall();
-    // A time in the future does not show that the message came after a row.
-    const isNewer = (message: Message) =>
-      !isFromTheFuture(message.timestamp, now) &&
-      rowTimeOf(message, ingest.routeOf(message.topic, table)) > last.get(message.topic)!;
-    const newer = page.filter((message) => !last.has(message.topic) || isNewer(message));
-    return (await this.#notes.withoutDeleted(name, newer)).flatMap((message) => {
+    const { newer = [], outdated = [] } = Object.groupBy(page, (message) => {
+      // A channel holds its topic's last message, whatever its flag.
+      if (!routes.holder(message.topic) && publisher.isOutdated(message)) return "outdated";
+      const rowAt = last.get(message.topic);
+      if (rowAt === undefined) return "newer";
+      const at = rowTimeOf(message, ingest.routeOf(message.topic, table));
+      if (at < rowAt) return "outdated";
+      // A time in the future does not show that the message came after a row.
+      return at > rowAt && !isFromTheFuture(message.timestamp, now) ? "newer" : "stored";
+    });
+    const missing = (await this.#notes.withoutOmitted(name, newer)).flatMap((message) => {
       const route = ingest.routeOf(message.topic, table);
       return route ? { message, route, hasOlderRow: last.has(message.topic) } : [];
     });
+    return { missing, outdated };
   }
 
   /** A channel still delivers an expired message, so there it is still the topic's state. */

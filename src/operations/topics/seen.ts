@@ -180,6 +180,12 @@ export class SeenTopics {
     this.#copy(seen, payload);
   }
 
+  isOutdated({ topic, payload }: Pick<AcceptedMessage, "topic" | "payload">): boolean {
+    const seen = this.topics.get(topic);
+    if (seen === undefined || seen.messages === 0 || seen.retain) return false;
+    return seen.bytes !== payload.length || seen.payload.some((byte, i) => byte !== payload[i]);
+  }
+
   /**
    * Adds a message from storage, unless the topic has had a publish since startup. Returns false if
    * the topic is new and there is no memory for it.

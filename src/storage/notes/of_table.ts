@@ -5,8 +5,8 @@ import type { NoteKind } from "./kind.ts";
 import { NoteStore } from "./store.ts";
 import {
   BIRTHS_RECALLED,
-  DELETED_RETAINED,
   OLDEST_IMPORTED,
+  OMITTED_RETAINED,
   ROLLUP_PLACED,
   SAVED_TABLE,
   TABLE_WILL,
@@ -39,7 +39,7 @@ export async function forgetTableNotes(
   await forget(BIRTHS_RECALLED, `recalled/${table}`);
   await forget(SAVED_TABLE, `table/${table}`);
   await forget(TAKES_RETAINED, `retained/${table}`);
-  await forget(DELETED_RETAINED, `deleted/${table}/+`);
+  await forget(OMITTED_RETAINED, `omitted/${table}/+`);
   for (const name of [table, ...rollups]) await forget(RETENTION_MARKS, `table/${name}`);
   for (const name of rollups) await forget(ROLLUP_PLACED, name);
 }

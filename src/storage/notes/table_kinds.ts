@@ -71,12 +71,12 @@ export const TAKES_RETAINED = noteKind({
   effect: "the table's new rules judge only its rows, until the page saves one",
 });
 
-/** Says that an operator has deleted the row of the retained message that has this note's timestamp. */
-export const DELETED_RETAINED = noteKind({
+/** Says that the retained message with this note's timestamp is outdated, or that its row was deleted. */
+export const OMITTED_RETAINED = noteKind({
   store: EDITS_NOTES,
-  topics: /^deleted\//,
+  topics: /^omitted\//,
   shape: oneOf(true),
-  effect: "a save may store the deleted row of a retained message again",
+  effect: "a save may store a retained message that is outdated, or whose row was deleted",
 });
 
 export const OLDEST_IMPORTED = noteKind({

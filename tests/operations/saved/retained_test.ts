@@ -209,3 +209,80 @@ Deno.test("N101 rows that storage refuses are reported, raise their alerts, and 
   provider.submit = submit;
   assert.deepEqual(await site.save(), { ...NOTHING, stored: 1 });
 });
+
+Deno.test("N100 a retained Will is left out once its device has come back without the flag", async () => {
+  await using site = await Site.open({ channels: "last: {type: latest, filter: z/last}" });
+  for (const topic of ["z/back", "z/dead"]) await site.retain(topic);
+  await site.publish(["z/back", { state: "online" }], ["z/last", { state: "offline" }]);
+  await site.save();
+  await site.watch();
+  assert.deepEqual(await site.firing(), ["z/dead", "z/last"]);
+  await site.restart();
+  await site.watch("again");
+  assert.deepEqual(site.rows, ["z/dead", "z/last"]);
+  assert.ok(!(await site.firing()).includes("z/back"));
+});
+
+Deno.test("N101 a retained message stays outdated when the newer rows have expired", async () => {
+  await using site = await Site.open();
+  await site.retain("z/back");
+  await site.page.change("add-route", { route: { ...ROUTE, retention_period: "1d" } });
+  await site.publish(["z/back", { state: "online" }]);
+  await site.restart();
+  await site.watch();
+  await site.restart(2 * DAY);
+  await until("retention", () => site.rows.length === 0);
+  await site.watch("later");
+  assert.deepEqual(await site.firing(), []);
+});
+
+Deno.test("N101 a dismissed device stays so for as long as its retained message", async () => {
+  await using site = await Site.open();
+  await site.retain("z/a");
+  await site.restart(3 * DAY);
+  await site.save({ retention_period: "1d" });
+  await site.watch();
+  assert.deepEqual(await site.firing(), ["z/a"]);
+  assert.equal(await site.act("dismiss-device", { topic: "z/a" }), 200);
+  await site.restart();
+  assert.deepEqual(await site.firing(), []);
+  await site.page.change("replace-rule", { name: "dead", rule: DEAD, was: DEAD, retained: true });
+  await site.watch("another");
+  assert.deepEqual(await site.firing(), []);
+});
+
+Deno.test("N101 a save does not show a dismissed device to the other rules", async () => {
+  await using site = await Site.open();
+  await site.retain("z/a");
+  await site.restart(3 * DAY);
+  await site.page.change("add-route", { route: { ...ROUTE, retention_period: "1d" } });
+  await site.page.change("add-rule", { name: "dead", rule: DEAD });
+  await site.watch("another");
+  assert.deepEqual(await site.firing(), ["z/a"]);
+  await site.act("dismiss-device", { topic: "z/a" });
+  await site.save();
+  assert.deepEqual(await site.firing(), []);
+});
+
+Deno.test("a new rule takes messages while it judges many devices", async () => {
+  await using site = await Site.open();
+  await site.save();
+  const topics = Array.from({ length: 100 }, (_, i) => `z/${i}`);
+  await site.publish(...topics.map((topic) => [topic, { state: "offline" }]));
+  using device = await WireClient.connected(site.port, { clientId: "other" });
+  const { time, log } = site;
+  const monotonic = time.monotonic.bind(time);
+  let fired = 0;
+  // Each alert takes 5 ms, and all devices come back at the first.
+  time.monotonic = () => monotonic() + 5 * fired;
+  const sent = Promise.withResolvers();
+  log.info = (text) => {
+    if (text !== "an alert is firing" || fired++ > 0) return;
+    const payload = '{"state": "online"}';
+    sent.resolve(Array.fromAsync(topics, (topic) => device.publish({ topic, payload })));
+  };
+  await site.watch();
+  await sent.promise;
+  await until("the resolutions", async () => (await site.firing()).length === 0);
+  assert.ok(fired < topics.length, `${fired} have fired`);
+});

@@ -203,7 +203,7 @@ export const SAMPLES: readonly Sample[] = [
   samples(table.EDITS_COPY, "file", { text: "ingest: {routes: [a:b]}", tables: ["b"], rules: [] }),
   samples(table.SAVED_TABLE, "table/b", { shared: { table: "b" }, routes: [{ filter: "a" }] }),
   samples(table.TAKES_RETAINED, "retained/b", true),
-  samples(table.DELETED_RETAINED, "deleted/b/ca978112ca1bbdcafac231b39a23dc4d", true),
+  samples(table.OMITTED_RETAINED, "omitted/b/ca978112ca1bbdcafac231b39a23dc4d", true),
   samples(table.ROLLUP_PLACED, "daily", true),
   samples(table.UNDATED_SPANS, "climate", [["home/hall", 1, MS, MS]]),
   samples(table.TABLE_WILL, "links/7/tug7", { kind: "will", cells: { state: "lost" } }, {
