@@ -111,3 +111,14 @@ Deno.test("K30 Dismiss and Discard resolve the alerts of a missing file", async 
   await site.expectTold("c/a firing", "c/b firing", "c/a resolved", "c/b resolved");
   assert.match(await site.advice(), /drop it/);
 });
+
+Deno.test("K30 a site that removes the key edits_file has its saved alerts resolved", async () => {
+  await using site = await Site.open(WET);
+  await site.say("a");
+  Deno.removeSync(site.edits);
+  await site.restart();
+  await site.expectTold("c/a firing");
+  site.configure({ editsFile: undefined, alerts: "broker: true" });
+  await site.restart();
+  await site.expectTold("c/a firing", "c/a resolved");
+});
