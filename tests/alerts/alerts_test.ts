@@ -32,8 +32,9 @@ function dismiss(site: AlertSite, device: object, user?: string) {
 }
 
 Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing write nothing more", async () => {
-  const [first, , centre] = [...MANUAL.matchAll(/```yaml\n([^`]*)```/g)]
+  const [first, ...others] = [...MANUAL.matchAll(/```yaml\n([^`]*)```/g)]
     .map(([, block]) => YAML.parse(block.replace(/ for: \d+m/, " for: 1s")));
+  const centre = others.find(({ alerts }) => alerts?.rules?.gateway);
   const rules = { ...first.alerts.rules, ...centre.alerts.rules };
   await using site = await AlertSite.start({ ...first.alerts, rules }, {
     edit: ({ ingest }) => ingest.routes.push(...first.ingest.routes, ...centre.ingest.routes),
