@@ -21,8 +21,8 @@ plan_backup_folder() {
   if is_sites_backup_dir "$BACKUP_DIR" && [ "$BACKUP_FILES" = yes ]; then return; fi
   BACKUP_FILES=yes
   if lacks_modes "$BACKUP_MOUNT_NOW" && [ "$SECRETS_ON_FAT" != yes ]; then
-    confirm "The disk at $BACKUP_MOUNT_NOW cannot keep files private. Back up passwords and keys there too?" ||
-      BACKUP_FILES=no
+    confirm "The disk at $BACKUP_MOUNT_NOW cannot keep files private, but without passwords and keys a backup
+brings back only the database. Back them up there too?" || BACKUP_FILES=no
   fi
 }
 

@@ -47,6 +47,7 @@ version_of() (
 
 # The download may be where the service cannot look, or on a disk from which no program may run.
 stage_executable() {
+  say "Preparing saguin $VERSION. On a slow machine this takes some minutes." >&2
   install -D -m 755 "$ARCHIVE/saguin" "$STAGE/saguin" || die "cannot copy the executable to $STAGE"
   SAGUIN=$STAGE/saguin
   export SAGUIN_CACHE="$STAGE/cache"

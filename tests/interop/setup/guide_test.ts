@@ -14,9 +14,13 @@ Deno.test("the guide's commands make a site, and bring it back", async (t) => {
   let password = "";
   // A folder stands in for the USB disk.
   await machine.run("mkdir /stick; mount -t tmpfs -o mode=755 tmpfs /stick");
+  await machine.run(
+    `cd "$1"; tar -c --transform 's,^,saguin-1-linux/,' * | gzip -1 >../saguin-1-linux.tar.gz`,
+    DOWNLOAD,
+  );
   const type = (commands: string) =>
     machine.run(
-      `cd "${DOWNLOAD}"; PASSWORD=${password}\n${commands.replace("/dev/sda1", "--bind /stick")}`,
+      `cd /home/pi; PASSWORD=${password}\n${commands.replace("/dev/sda1", "--bind /stick")}`,
     );
   const merge = (block: string) => machine.write(FILE, mergedText(machine.read(FILE), block));
   const started = (heading: string) => blocks("getting-started.md", heading);
@@ -46,7 +50,9 @@ Deno.test("the guide's commands make a site, and bring it back", async (t) => {
     }
   };
 
-  password = /device +password (\S+)/.exec(await type(started("Set up")[0]))![1];
+  const report = await type(started("Set up")[0]);
+  assert.match(report, /^Preparing saguin/);
+  password = /device +password (\S+)/.exec(report)![1];
 
   await t.step("a table, an alert and a channel", async () => {
     await type(started("Open the page from your laptop")[0]);
