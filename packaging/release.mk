@@ -17,11 +17,11 @@ deb: build
 npm: dependencies
 	$(DENO) run --allow-all --cached-only packaging/npm.ts
 
-# The executables of `deb`, where people bring them: installed as a package, alone in a small Debian, on
-# arm64 under an emulator, and under systemd. Takes root, for users and mounts of their own. The parts have their
+# The executables of `deb`, where people bring them: installed as a package, alone in a small Debian, and on
+# arm64 under an emulator. Takes root, for users and mounts of their own. The parts have their
 # own ports, so that they can run side by side. With DOWNLOADS empty they test the files that dist/ has.
 DOWNLOADS := deb npm
-test-built: test-systemd test-arm64 test-packages test-alone
+test-built: test-arm64 test-packages test-alone
 
 small-debian: peers $(DOWNLOADS) .packaging/debian.tar
 	packaging/tools.sh test
@@ -49,10 +49,10 @@ test-arm64: small-debian
 	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
 	  SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) tests/packaging/built/anywhere_test.ts
 
-# saguin-setup from the archive and the package, in a machine under qemu. It waits for `small-debian`,
-# because apt takes one caller at a time.
-test-systemd: small-debian
-	packaging/tools.sh systemd
+# saguin-setup from the archive and the package, in a machine under qemu. The emulator needs a core
+# of its own, or the broker takes the slow disk for a hung one.
+test-systemd: dependencies $(filter deb,$(DOWNLOADS))
+	packaging/tools.sh test systemd
 	$(DENO) $(TEST) $(SYSTEMD_TESTS)
 
 release-files: bin/saguin release-peers

@@ -3,7 +3,7 @@
 # declares tests under a name that no target looks for and nothing imports it.
 set -eu
 
-plan=$(MAKEFLAGS='' make --dry-run test-executable release-files test-built | grep ' test ')
+plan=$(MAKEFLAGS='' make --dry-run test-executable release-files test-built test-systemd | grep ' test ')
 status=0
 for file in $(find bench packaging src tests -name '*_test.ts'); do
   case "$plan" in

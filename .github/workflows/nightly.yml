@@ -15,3 +15,9 @@ jobs:
     with:
       command: make test-release
       minutes: 240
+
+  test-systemd:
+    uses: ./.github/workflows/debian.yml
+    with:
+      command: make test-systemd
+      minutes: 180

@@ -8,7 +8,8 @@ async function checked(...others: string[]): Promise<[code: number, said: string
   const cwd = Deno.makeTempDirSync();
   try {
     for (const folder of ["bench", "packaging", "src", "tests"]) Deno.mkdirSync(`${cwd}/${folder}`);
-    const makefile = "test-executable release-files test-built:\n\tdeno test tests/a_test.ts\n";
+    const makefile =
+      "test-executable release-files test-built test-systemd:\n\tdeno test tests/a_test.ts\n";
     Deno.writeTextFileSync(`${cwd}/Makefile`, makefile);
     for (const file of ["tests/a_test.ts", ...others]) {
       Deno.writeTextFileSync(`${cwd}/${file}`, 'Deno.test("x", () => {});\n');
