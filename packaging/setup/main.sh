@@ -33,6 +33,7 @@ else
 fi
 if [ "$SITE" != new ] && [ "$(service_pid)" = 0 ]; then require_ports "$(site_fact busy_port)"; fi
 if [ "$INSTALL" = upgrade ] && [ "$SITE" != new ] && [ -n "$UNIT_FILE" ]; then prepare_upgrade; fi
+if [ "$SITE" = new ] && [ -n "$UNIT_FILE" ]; then stop_unused_site; fi
 
 begin_changes
 # A service that its owner has disabled stays so.

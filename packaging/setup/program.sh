@@ -34,7 +34,7 @@ plan_upgrade() {
   # With a tilde, a pre-release sorts before its release.
   say "$OLD_VERSION" "$VERSION" | sed 's/-/~/' | sort -CV ||
     die "saguin $OLD_VERSION is installed, and this archive has the older $VERSION, so nothing was changed." \
-      "An older broker may not open the data. upgrades.md of the manual says how to go back."
+      "An older broker may not open the data. reference/setup.md of the manual says how to go back."
 }
 
 is_packaged() { has dpkg-query && dpkg-query --search "$(readlink -f "$1")" >/dev/null 2>&1; }
@@ -64,8 +64,9 @@ prepare_upgrade() {
 back_up_for_upgrade() {
   in_service backup || die_of_step "there is no backup, so nothing was upgraded"
   rm -f "$PENDING/back-up"
+  # If the new broker fails to start, there is no report.
   fact backup "$WORK/said" | while IFS= read -r program_backup; do
-    note "The backup from before is $program_backup. Delete it once you no longer need it."
+    say "The backup from before is $program_backup. Delete it once you no longer need to go back."
   done
 }
 
@@ -73,6 +74,11 @@ install_program() {
   if [ -z "$UNIT_FILE" ] && ! is_packaged "$EXECUTABLE"; then
     mkdir -p "${ARCHIVE_MARK%/*}"
     say "saguin-setup has installed the executable and the unit." | write_file $ARCHIVE_MARK root:root 644
+    # Packages up to 0.7.0 do not know that mark.
+    program_purge=/var/lib/dpkg/info/saguin.postrm
+    if [ -e $program_purge ] && ! grep -q from-archive $program_purge; then
+      note "Never purge the removed Debian package saguin, since that would delete this site's data."
+    fi
   fi
   if [ "$INSTALL" != none ]; then install_executable; fi
   if [ -z "$UNIT_FILE" ] || [ "$SITE" = new ]; then make_user_and_folders; fi

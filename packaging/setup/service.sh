@@ -53,7 +53,8 @@ in_service() {
       ${SAGUIN_CACHE:+"Environment=SAGUIN_CACHE=$SAGUIN_CACHE"} "ExecStart=-$SAGUIN --setup-step $1 $ARGUMENTS"
   } >"$WORK/check.service"
   if ! cmp -s "$WORK/check.service" "$CHECK_UNIT"; then
-    write_file "$CHECK_UNIT" root:root 644 <"$WORK/check.service" || exit
+    # A private drop-in may hold a secret.
+    write_file "$CHECK_UNIT" root:root 600 <"$WORK/check.service" || exit
     systemctl daemon-reload
   fi
   : >"$WORK/said"

@@ -33,7 +33,7 @@ find_site() {
 
 plan_other_site() {
   if [ "$FROM$HAS_CHOICES" != no ]; then
-    die "this machine has a site, and $WHY_OTHER. The setup leaves such a site as it is," \
+    refuse_used_site "this machine has a site, and $WHY_OTHER. The setup leaves such a site as it is," \
       "so it cannot apply your flags, and nothing was changed. reference/by-hand.md of the manual has the steps."
   fi
   # Something else starts this site, and a second broker must not take over its files.
@@ -51,10 +51,10 @@ plan_coming_back() {
     return 0
   fi
   if [ "$(site_fact data)" = yes ] && [ ! -e "$PENDING/restoring" ]; then
-    die "this machine's site holds data in $DATA, which --from would replace, so nothing was changed"
+    refuse_used_site "this machine's site holds data in $DATA, which --from would replace, so nothing was changed."
   fi
   if [ "$SITE" = ours ] && { [ "$(site_fact unedited)" != yes ] || has_own_unit; }; then
-    die "this machine's site has been edited, and --from would replace it, so nothing was changed"
+    refuse_used_site "this machine's site has been edited, and --from would replace it, so nothing was changed."
   fi
   SITE=new FROM_PORTS='1883 8883 9883' FROM_NEEDS_SITE=no
   from_inspect
@@ -77,6 +77,7 @@ plan_site() {
   if [ "$NEW_BACKUP_FOLDER" = yes ]; then
     BACKUP_DIR=${BACKUP_DIR:-$DEFAULT_BACKUP_DIR}
     plan_backup_folder
+    if [ "$SITE$FROM" = new ]; then note_earlier_backups; fi
   fi
   WRITES_SITE=yes
   # A file that needs the service's variables has no facts, and its certificates are still renewed.
@@ -88,10 +89,39 @@ plan_site() {
   fi
 }
 
+# The new folder has a number if its name was taken. On a new card, the user may have forgotten --from.
+note_earlier_backups() {
+  site_earlier=${BACKUP_DIR_NOW%-[0-9]*}
+  if [ -d "$site_earlier" ] && holds_backups "$site_earlier"; then
+    note "This site is new and empty. The backups of an earlier one stay in $site_earlier. To bring that one back, run:" \
+      "  sudo saguin-setup --from $(shell_word "$site_earlier")"
+  fi
+}
+
 draft_site() {
   printf %s "$PHONE" >"$WORK/phone"
   step site --file="$CONFIG" --output="$WORK/saguin.yaml" --site="$SITE" --backup-dir="$BACKUP_DIR" \
     --backup-files="$BACKUP_FILES" --tls="$TLS" --remote-page="$REMOTE_PAGE" --phone-file="$WORK/phone" >"$WORK/draft"
+}
+
+# A client may have stored something while the questions were asked, or the source was checked.
+stop_unused_site() {
+  site_pid=$(service_pid)
+  systemctl stop saguin.service
+  # These data are known to be what an interrupted run has left.
+  [ "$(site_fact data)" = no ] || return 0
+  inspect_site
+  [ "$(site_fact data)" = yes ] || return 0
+  [ "$site_pid" = 0 ] || systemctl start saguin.service
+  refuse_used_site "this machine's site has stored data meanwhile, so the setup leaves it as it is."
+}
+
+# Like die, and says how to make way for another site.
+refuse_used_site() {
+  if has_own_unit; then die "$@"; fi
+  site_old=old-$(date +%Y%m%d-%H%M%S)
+  die "$@" "To give that site up, put its data and passwords aside, and run the setup again:" \
+    "  sudo systemctl stop saguin && sudo mv $DATA $DATA.$site_old && sudo mv $ETC $ETC.$site_old"
 }
 
 make_site() {
@@ -123,21 +153,12 @@ make_site() {
 }
 
 restore_site() {
-  systemctl stop saguin.service
-  if [ ! -e "$PENDING/restoring" ]; then
-    inspect_site
-    if [ "$(site_fact data)" = yes ]; then
-      systemctl start saguin.service
-      end_changes
-      die "this machine's site has stored data meanwhile, so --from leaves it as it is"
-    fi
-    # Devices may have the passwords and the CA of the site that gives way.
-    if [ -n "$(find "$ETC/" -mindepth 1 ! -name saguin.yaml)" ]; then
-      site_aside=$(mktemp -d "$ETC.replaced-XXXXXX")
-      cp -a "$ETC/." "$site_aside"
-      sync -f "$site_aside"
-      note "The files that were in $ETC are now in $site_aside."
-    fi
+  # Devices may have the passwords and the CA of the site that gives way.
+  if [ ! -e "$PENDING/restoring" ] && [ -n "$(find "$ETC/" -mindepth 1 ! -name saguin.yaml)" ]; then
+    site_aside=$(mktemp -d "$ETC.replaced-XXXXXX")
+    cp -a "$ETC/." "$site_aside"
+    sync -f "$site_aside"
+    note "The files that were in $ETC are now in $site_aside."
   fi
   # After a power cut, no broker may start on half a site.
   systemctl --quiet disable saguin.service

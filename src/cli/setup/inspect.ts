@@ -7,6 +7,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { tryPorts } from "../../server/dry_run/ports.ts";
 import type { Dependencies } from "../main.ts";
+import { factLines } from "./facts.ts";
 import { ntfyTopicOf } from "./phone.ts";
 import { choicesOf, siteText } from "./site_template.ts";
 import { holdsData } from "./stored.ts";
@@ -28,31 +29,30 @@ export async function inspectStep(
   [file, folder]: readonly string[],
   on: Dependencies,
 ): Promise<number> {
-  const print = (name: string, value: string | number | boolean) =>
-    on.stdout(`${name} ${value === true ? "yes" : value === false ? "no" : value}\n`);
   try {
-    print("data", await holdsData(folder));
+    on.stdout(factLines({ data: await holdsData(folder) }));
   } catch (error) {
     const why = visible(errorText(error));
     on.stderr(`saguin-setup: warning: the database in ${folder} cannot be read: ${why}\n`);
-    print("data", true);
+    on.stdout(factLines({ data: true }));
   }
   if (!existsSync(file)) return 0;
   const bytes = on.options.readFile(file);
-  print("packaged", isPackageFile(bytes));
+  on.stdout(factLines({ packaged: isPackageFile(bytes) }));
   const loading = loadConfiguration(file, on.options);
   // The file may need the service's variables. The step `check` has them, and reports the errors.
   if ("findings" in loading) return 0;
   const choices = choicesOf(loading.configuration);
-  print("unedited", siteText(choices) === new TextDecoder().decode(bytes));
-  print("backup_dir", choices.backupDir);
-  print("backup_files", choices.backupFiles);
-  print("tls", choices.tls);
-  print("remote_page", choices.remotePage);
-  print("phone", choices.phone && shownWebhookUrl(choices.phone));
-  print("ntfy_topic", ntfyTopicOf(choices.phone) ?? "");
+  on.stdout(factLines({
+    unedited: siteText(choices) === new TextDecoder().decode(bytes),
+    backup_dir: choices.backupDir,
+    backup_files: choices.backupFiles,
+    remote_page: choices.remotePage,
+    phone: choices.phone && shownWebhookUrl(choices.phone),
+    ntfy_topic: ntfyTopicOf(choices.phone) ?? "",
+  }));
   for (const { port, error } of await tryPorts(loading.configuration)) {
-    if (error?.cause instanceof Deno.errors.AddrInUse) print("busy_port", port!);
+    if (error?.cause instanceof Deno.errors.AddrInUse) on.stdout(factLines({ busy_port: port! }));
   }
   return 0;
 }

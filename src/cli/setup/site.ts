@@ -43,15 +43,14 @@ export function siteStep(operands: readonly string[], { options, stdout }: Depen
   }
   const old = values.site === "new" ? undefined : Deno.readTextFileSync(values.file);
   const before = old === undefined ? undefined : valid(old);
-  const present = before && choicesOf(before);
   const wanted: SiteChoices = {
     backupDir: values["backup-dir"],
     backupFiles: values["backup-files"] === "yes",
     tls: values.tls === "yes",
     remotePage: values["remote-page"] === "yes",
-    phone: phoneUrl(phone, present?.phone ?? ""),
+    phone: phoneUrl(phone, before ? choicesOf(before).phone : ""),
   };
-  const text = present ? changedSite(old!, present, wanted, load) : siteText(wanted);
+  const text = before ? changedSite(old!, before, wanted, load) : siteText(wanted);
   for (const port of portsOf(valid(text)).difference(portsOf(before))) stdout(`port ${port}\n`);
   Deno.writeTextFileSync(values.output, text, { mode: 0o600 });
   return 0;

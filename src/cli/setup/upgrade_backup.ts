@@ -23,7 +23,7 @@ export async function backUpForUpgrade(
   if (other !== undefined) {
     throw new Error(
       `provider ${other.name} is of type ${other.type}, and the setup backs up only SQLite; ` +
-        "upgrade by hand, as upgrades.md of the manual says",
+        "upgrade by hand, as reference/by-hand.md of the manual says",
     );
   }
   for (const { name, filePath, backupDir } of providers.filter((it) => it.type === "sqlite")) {

@@ -44,13 +44,26 @@ Deno.test("folders and URLs stay text, and a later flag changes only its own lin
       };
       const changed = changedSite(
         edited(siteText(first)),
-        first,
+        load(edited(siteText(first))).configuration,
         { ...later, phone: both.phone },
         load,
       );
       assert.equal(changed, edited(siteText(both)));
     }),
     { seed: 1, numRuns: 25 },
+  );
+});
+
+Deno.test("all providers that share the backup folder move with it", () => {
+  const site = (backupDir: string) =>
+    siteText({ ...PLAIN, backupDir }).replace("    providers:", "    default: disk\n$&").replace(
+      "\nalerts:",
+      `      second: {backup_dir: ${backupDir}}\n      third: {backup_dir: /own}\n$&`,
+    );
+  const { configuration } = load(site("/b"));
+  assert.equal(
+    changedSite(site("/b"), configuration, { ...PLAIN, backupDir: "/c" }, load),
+    site("/c"),
   );
 });
 
@@ -61,7 +74,11 @@ Deno.test("a change that has no safe place is refused with its lines, without th
   assert.equal(load(text).findings, undefined);
   assert.throws(
     () =>
-      changedSite(text, PLAIN, { ...PLAIN, remotePage: true, phone: "http://127.0.0.1/x" }, load),
+      changedSite(text, load(text).configuration, {
+        ...PLAIN,
+        remotePage: true,
+        phone: "http://127.0.0.1/x",
+      }, load),
     /":9443".*peer: "YOUR-URL"/s,
   );
 });
@@ -70,8 +87,8 @@ Deno.test("the bridge to ntfy is the manual's and the page's, and keeps its topi
   const url = phoneUrl("ntfy", "");
   const bridge = (topic: string) => phoneBridge(url).replace(/saguin-\w{24}/, topic);
   assert.ok(Deno.readTextFileSync(`${ROOT}rfcs/manual/phone.md`).includes(bridge("YOUR-TOPIC")));
-  const onPage = bridge("${NTFY_TOPIC}").replace(/ # .*| {2}phone:\n/g, "");
-  assert.ok(Deno.readTextFileSync(`${ROOT}page/views/alert_receivers.ts`).includes(onPage));
+  const onPage = bridge("${topic ?? PLACEHOLDER}").replace(/ # .*| {2}phone:\n/g, "");
+  assert.ok(Deno.readTextFileSync(`${ROOT}page/views/phone_lines.ts`).includes(onPage));
   assert.equal(phoneUrl("ntfy", url), url);
   assert.notEqual(phoneUrl("ntfy", ""), url);
   assert.throws(() => phoneUrl("http://127.0.0.1/a #b", ""), /address holds a space/);

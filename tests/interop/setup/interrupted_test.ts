@@ -40,7 +40,7 @@ Deno.test("a setup that is killed at every step ends with passwords that work", 
 
 Deno.test("--from replaces an unused site, though it is killed at every step", async () => {
   await using machine = await Machine.boot();
-  await setUp(machine);
+  await setUp(machine, "--phone", "http://127.0.0.1:81/x");
   const said = await machine.run(`systemctl stop saguin; saguin --init /home/pi/trial`);
   const login = `-u device -P ${passwordOf("device", said)}`;
   await machine.run(`saguin -c /home/pi/trial/saguin.yaml &

@@ -32,6 +32,43 @@ Deno.test("the package's file gives way only while it is unedited and nothing is
   await expectRefusal(machine, /apt install/);
 });
 
+Deno.test("a message that arrives during the questions keeps the package's site, until that is put aside", async () => {
+  await using machine = await Machine.boot();
+  await installPackage(machine);
+  const { code, said } = await machine.attempt(
+    `{ until grep -qs Folder /tmp/seen; do sleep 0.2; done; mosquitto_pub -q 1 -r -t a -m kept; printf '\\n\\n\\n'; } |
+      script -qefc saguin-setup /tmp/seen`,
+  );
+  assert.match(said, /stored data meanwhile/);
+  assert.equal(code, 1);
+  await eventually(machine, "mosquitto_sub -t a -C 1 -W 5");
+
+  await machine.run(/sudo systemctl stop.*/.exec(said)[0].replaceAll("sudo ", ""));
+  await machine.run("install -D /dev/null /var/backups/saguin/disk-000001-20270101T000000Z.db");
+  const report = await machine.run("saguin-setup; grep -q kept /var/lib/saguin.old-*/saguin.db");
+  assert.match(report, /saguin-setup --from \/var\/backups\/saguin\n/);
+  await expectLogins(machine, report);
+});
+
+Deno.test("purging a removed package spares the site that an archive has taken over", async () => {
+  await using machine = await Machine.boot();
+  await installPackage(machine);
+  await machine.run("dpkg --remove saguin");
+  await setUp(machine);
+  await machine.run(
+    `dpkg --purge saguin; ls ${CONFIG} /var/lib/saguin/saguin.db; systemctl is-enabled saguin`,
+  );
+});
+
+Deno.test("an upgrade whose start fails has named its backup", async () => {
+  await using machine = await Machine.boot();
+  await setUp(machine);
+  await installVersion(machine, "/usr/bin/saguin", "0.6.0");
+  const failing = `#!/bin/sh\n[ "$1" != restart ] && exec /usr/bin/systemctl "$@"\n`;
+  machine.write("/usr/local/bin/systemctl", failing, 0o755);
+  assert.match((await machine.setup()).said, /before-upgrade\/disk-.*does not start/s);
+});
+
 Deno.test("the package takes over an archive's site, whose passwords outlast a purge", async () => {
   await using machine = await Machine.boot();
   await machine.copyExecutable();

@@ -6,6 +6,7 @@ import { forShell } from "../../../platform/text/for_shell.ts";
 import { checkSnapshots } from "../../../storage/damage/check/check_snapshots.ts";
 import { FileDirectory } from "../../../storage/snapshot/files/directory.ts";
 import { pathOf } from "../../storage/stopped_storage.ts";
+import { timeInWords } from "./choose_backup.ts";
 import { backupFoldersBelow } from "./find_backups.ts";
 import { entryAt, isBelow, readPlainFile, refuseLinks, stepsTo } from "./plain_files.ts";
 import { CannotCarry, loadSite, type SiteSource, type TellUser } from "./source.ts";
@@ -38,22 +39,29 @@ export function readBrokerFolder(file: string, tell: TellUser): SiteSource {
     if (entryAt(store) !== undefined) {
       demandStopped(store);
       stores.set(name, store);
+      // A broker that ran with --data may have left an older store here.
+      const changed = Math.max(
+        ...[store, `${store}-wal`].map((it) => Number(entryAt(it)?.mtime ?? 0)),
+      );
+      tell(`The data comes from ${store}, last written at ${timeInWords(changed)}.`);
     } else if (used.has(name)) {
-      refuseLostStore(store, folder);
-      tell(`${store} does not exist, so the provider ${name} begins empty.`);
+      throw new CannotCarry(`${store} is missing; ${howToFind(store, folder)}`);
     }
   }
   return { site, stores };
 }
 
-/** Only a broker that has never run may lack its data. */
-function refuseLostStore(store: string, folder: string): void {
+/** A broker that has never run looks like one whose data is elsewhere, which must not be left behind. */
+function howToFind(store: string, folder: string): string {
   const [backups] = backupFoldersBelow(folder, () => {});
-  if (backups === undefined && entryAt(`${store}.lock`) === undefined) return;
-  const advice = backups === undefined ? "" : ` of ${backups}`;
-  throw new CannotCarry(
-    `${store} is missing; put a backup${advice} there with saguin --restore, or name a backup`,
-  );
+  const otherwise = backups === undefined && entryAt(`${store}.lock`) === undefined
+    ? "If it has never run, start and stop it once"
+    : `If the data is lost, put a backup${
+      backups ? ` of ${backups}` : ""
+    } there with saguin --restore, or name a backup`;
+  return `if the broker ran with --data or SAGUIN_DATA, copy that folder's files to ${
+    dirname(store)
+  }. ${otherwise}`;
 }
 
 /** A file such as the system's CA certificates stays where it is updated. */

@@ -6,6 +6,7 @@ import type { Block } from "../../../config/settings.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../../config/table/schema.ts";
 import { parseAddress } from "../../../config/values/address.ts";
 import { CONFIGURATION_FILE } from "../../init_template.ts";
+import { type YamlPath, YamlText } from "../yaml_text.ts";
 import { addressHere } from "./addresses.ts";
 import { NewPlaces } from "./places.ts";
 import { isBelow } from "./plain_files.ts";
@@ -18,7 +19,6 @@ import {
   settingsBelow,
   type TellUser,
 } from "./source.ts";
-import { type YamlPath, YamlText } from "./yaml_text.ts";
 
 const RUNTIME_FOLDER = "/run/saguin";
 const SERVICE_GROUP = "saguin";

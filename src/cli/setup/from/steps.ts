@@ -1,6 +1,7 @@
 /** The two steps of `saguin-setup --from`. Each prints its sentences for the user as facts named `note`. */
 import { visible } from "../../../platform/text/visible.ts";
 import type { Dependencies } from "../../main.ts";
+import { factLines } from "../facts.ts";
 import { inspectSource, planRestore } from "./plan.ts";
 import type { TellUser } from "./source.ts";
 import { writeSite } from "./write_site.ts";
@@ -22,17 +23,14 @@ export async function inspectFromStep(
   };
   const { origin, plan } = await inspectSource(given, machine, notesTo(on));
   if (origin.includes("\n")) throw new Error("the source's path has a line break; rename it");
-  const facts = {
+  on.stdout(factLines({
     origin,
     backup_dir: plan.source.backupFolder ?? "",
     needs_site: plan.moved === undefined,
     ports: plan.moved?.ports.join(" ") ?? "",
     tls: plan.hasSetupTls,
     remote_page: plan.files.has(`${etc}/page.pem`),
-  };
-  for (const [name, value] of Object.entries(facts)) {
-    on.stdout(`${name} ${value === true ? "yes" : value === false ? "no" : value}\n`);
-  }
+  }));
   return 0;
 }
 

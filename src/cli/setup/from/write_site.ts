@@ -2,6 +2,7 @@
  * Carries out a plan. The script has stopped the service, emptied the configuration's folder, and made
  * sure that the data folder holds nothing but an unused database or the copies of an interrupted run.
  */
+import { lchownSync } from "node:fs";
 import { dirname } from "node:path/posix";
 import { replaceFile, syncDirectory } from "../../../platform/files.ts";
 import { counted } from "../../../platform/text/counted.ts";
@@ -74,7 +75,7 @@ async function restoreDatabase(
   tell: TellUser,
 ): Promise<void> {
   const install = (partial: string) => {
-    Deno.chownSync(partial, uid, gid);
+    lchownSync(partial, uid, gid);
     Deno.renameSync(partial, to);
   };
   const quiet = { copied() {}, checking() {} };
@@ -98,9 +99,9 @@ function copySnapshots(from: string, to: string, { uid, gid }: ServiceAccount): 
   Deno.mkdirSync(to, { mode: 0o700 });
   for (const name of snapshotsIn(from)) {
     copyPrivately(`${from}/${name}`, `${to}/${name}`);
-    Deno.chownSync(`${to}/${name}`, uid, gid);
+    lchownSync(`${to}/${name}`, uid, gid);
   }
-  Deno.chownSync(to, uid, gid);
+  lchownSync(to, uid, gid);
   [to, dirname(to)].forEach(syncDirectory);
 }
 

@@ -115,7 +115,7 @@ Deno.test("a folder is refused while its broker runs, and if its database is dam
   Deno.removeSync(database);
   assert.match(await it.refusal(), /saguin.db is missing/);
   Deno.removeSync(`${it.disk}/saguin-data`, { recursive: true });
-  assert.match(await it.restore(), /begins empty/);
+  assert.match(await it.refusal(), /ran with --data.*never run/);
 });
 
 Deno.test("no link in a folder is followed, and no private file outside it is copied", async () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { parse } from "yaml";
 import { addressHere } from "../../../../src/cli/setup/from/addresses.ts";
-import { YamlText } from "../../../../src/cli/setup/from/yaml_text.ts";
+import { YamlText } from "../../../../src/cli/setup/yaml_text.ts";
 
 const LAYOUTS = [
   "",
