@@ -179,7 +179,8 @@ write_site() {
     sync -f "$ETC"
   elif cmp -s "$WORK/saguin.yaml" "$CONFIG"; then
     return 0
-  else
+  elif [ "$NEW_BACKUP_FOLDER" = no ]; then
+    # A failed check puts this back, but never the name of a backup folder that the unit no longer opens.
     cp "$CONFIG" "$WORK/former.yaml"
   fi
   write_configuration "$WORK/saguin.yaml"

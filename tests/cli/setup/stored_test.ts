@@ -21,7 +21,7 @@ Deno.test("a bridge to a phone is no data, but a run-time user and a link to a m
 
   await server.start();
   const anna = { name: "anna", password: "long and secret" };
-  assert.equal(await server.status("POST", "/v1/users/add", anna), 200);
+  assert.equal(await server.status("POST", "/v1/users/add", anna), 201);
   assert.equal(await leavesData(), true);
 
   Deno.removeSync(database);

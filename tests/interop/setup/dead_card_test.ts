@@ -129,6 +129,7 @@ Deno.test("a broker of --init becomes the service once it is killed and there is
   assert.equal(await contentsOf(machine, folder), source);
 
   // This is the state of a run that was interrupted, after which somebody started the service.
+  await machine.run("systemctl stop saguin; systemctl disable saguin");
   await machine.run("mkdir /var/lib/saguin-setup; touch /var/lib/saguin-setup/restoring");
   await expectRefusal(machine, /has used the data/, "--from", folder);
 });

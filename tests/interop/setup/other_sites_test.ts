@@ -60,6 +60,16 @@ Deno.test("purging a removed package spares the site that an archive has taken o
   );
 });
 
+Deno.test("after a failed check, the file and the unit agree on the backup folder", async () => {
+  await using machine = await Machine.boot();
+  await setUp(machine);
+  await machine.run("chmod 600 /etc/saguin/users.passwd");
+  assert.match((await machine.setup("--backup-dir=/srv/new")).said, /would not start/);
+  for (const file of [CONFIG, "/etc/systemd/system/saguin.service.d/backups.conf"]) {
+    assert.match(machine.read(file), /\/srv\/new/);
+  }
+});
+
 Deno.test("an upgrade whose start fails has named its backup", async () => {
   await using machine = await Machine.boot();
   await setUp(machine);
