@@ -148,7 +148,11 @@ export function plotSectionOf(
             groups.flatMap(({ picture }) => picture.note ?? []),
           ),
         table && !stored.source && !isRemoved(table.table) &&
-          ruleButton(table, { field: stored.field, kind: data?.kind, value, hasOtherNumbers }),
+          ruleButton(
+            table,
+            { field: stored.field, kind: data?.kind, value, hasOtherNumbers },
+            !data && !feeds[0].error,
+          ),
       ),
     ),
     feeds.slice(1).map(({ body }, i) => addedValue(plot, i + 1, body)),

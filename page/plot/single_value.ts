@@ -44,5 +44,8 @@ export function singleValuePlot(
     ...{ topic: chosen.topic, field: single.key, source: current.source, figure: chosen.figure },
     kind: chosen.kind ?? (kind === "text" ? "state" : "measurement"),
   };
-  return plotSectionOf(meanwhile, () => choice, { ...options, footer: noRowNote(table) });
+  return plotSectionOf(meanwhile, () => choice, {
+    ...options,
+    footer: noRowNote(table, chosen.topic),
+  });
 }

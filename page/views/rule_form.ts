@@ -101,8 +101,11 @@ function seenValues(draft: RuleDraft, values: readonly string[]): Content {
   return ON_TEXTS.includes(draft.condition) && values.length > 0 && h(
     "div.field",
     { key: "seen" },
-    h("span", null, "Or choose one"),
-    h("div.ranges.fields", { id: "seen-values" }, offeredValues(values).map(button)),
+    h("span", null, "Or choose what fires the alert"),
+    h("div.ranges.fields", {
+      id: "seen-values",
+      class: draft.condition === "not_equals" && "negated",
+    }, offeredValues(values).map(button)),
   );
 }
 

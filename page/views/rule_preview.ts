@@ -9,6 +9,7 @@ import { exact, type Payload, payloadText, some } from "../figures.ts";
 import { isSameField } from "../../src/operations/topics/values.ts";
 import { isNumeric, routeOf, type TableRow } from "../open_table.ts";
 import { lastMessageRoute } from "../payload.ts";
+import { omitsAmqp } from "../plot/before_rows.ts";
 import { limitPlot } from "../plot/limits.ts";
 import { type Feed, feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
@@ -95,7 +96,9 @@ export function firstRowNote({ topic }: RuleKeys): Content {
     "p",
     { key: "first-row" },
     `The table has no row ${topic ? "of this topic " : ""}yet, `,
-    "so the rule begins with the next message. A value that came before raises no alert.",
+    omitsAmqp(topic)
+      ? "and gets none from its AMQP sender."
+      : "so the rule begins with the next message. A value that came before raises no alert.",
   );
 }
 

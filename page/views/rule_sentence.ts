@@ -2,7 +2,9 @@
 import { type Content, h } from "../dom.ts";
 import type { RuleKeys } from "../edits.ts";
 import { exact, some } from "../figures.ts";
+import { omitsAmqp } from "../plot/before_rows.ts";
 import type { PreviewFeed } from "./rule_preview.ts";
+import { probablyMeant } from "./state_values.ts";
 
 export const CONDITIONS = {
   above: "is above",
@@ -41,20 +43,33 @@ export function missingChoice(rule: RuleKeys): string | undefined {
 
 /** Says nothing while the answer is that of an earlier rule. */
 function verdict(rule: RuleKeys, { body, error, isOutdated }: PreviewFeed): Content {
+  if (omitsAmqp(rule.topic)) {
+    const never = h("strong.bad", null, "never for this topic's AMQP sender");
+    return [", but ", never, " until you set ingest.include_amqp"];
+  }
   if (error) return ", but the preview cannot tell whether it would now";
   if (!body || isOutdated || body.devices.some(({ meets }) => meets === null)) return undefined;
   const { total, meeting, has_rows: hasRows, complete } = body;
   if (total === 0) return ", but there is no reading to judge yet";
-  const now = hasRows ? "now" : "on the last message";
   const all = `${complete ? "" : "the first "}${some(total, "device")}`;
   if (meeting === 0) {
+    const now = hasRows ? "now" : "on the last message";
     return [", and ", h("strong", null, `would not fire ${now}`), !complete && ` for ${all}`];
   }
-  const when = hasRows && rule.for ? "if nothing changes" : now;
+  const when = !hasRows
+    ? "if the last message came again"
+    : rule.for
+    ? "if nothing changes"
+    : "now";
   return [
     [", and ", h("strong.bad", null, `would fire ${when}`)],
-    total > 1 && ` for ${exact(meeting)} of ${all}`,
+    total > 1 && ` (${exact(meeting)} of ${all})`,
   ];
+}
+
+function doubt(subject: string, { equals, not_equals }: RuleKeys): Content {
+  const meant = probablyMeant(subject, not_equals ?? equals ?? "", not_equals !== undefined);
+  return meant && h("strong.bad", null, ` It misses a dead device: did you mean ${meant}?`);
 }
 
 export function ruleSentence(subject: string, rule: RuleKeys, preview: PreviewFeed): Content {
@@ -69,6 +84,7 @@ export function ruleSentence(subject: string, rule: RuleKeys, preview: PreviewFe
       rule.for && ` for ${rule.for}`,
       verdict(rule, preview),
       ".",
+      doubt(subject, rule),
     ],
   );
 }

@@ -14,6 +14,7 @@ import type { RuleKeys } from "../edits.ts";
 import { some } from "../figures.ts";
 import type { TableRow } from "../open_table.ts";
 import { examplesOf, likeliestFirst } from "./device_menu.ts";
+import { offeredValues } from "./state_values.ts";
 
 const MOST_NAMED_FIELDS = 3;
 
@@ -35,7 +36,7 @@ export function beyondTable({ topic }: RuleKeys, table: TableRow | undefined): C
     );
 }
 
-function ofOwnField(own: FieldFacts | undefined): Content {
+function ofOwnField({ devices }: RuleKeys, own: FieldFacts | undefined): Content {
   return own && [
     own.missing > 0 &&
     warning(
@@ -43,7 +44,7 @@ function ofOwnField(own: FieldFacts | undefined): Content {
       code(own.name),
       ".",
     ),
-    (neverRepeats(own) || hasNewUuids(own)) &&
+    devices === undefined && (neverRepeats(own) || hasNewUuids(own)) &&
     warning(
       "No value of ",
       code(own.name),
@@ -72,17 +73,25 @@ function sharedAlert({ fields }: RulePreview, own: FieldFacts | undefined): Cont
   );
 }
 
-/** A text that differs only in case, spaces or a NUL from one that was seen is probably mistyped. */
+/** A text that differs only in case, spaces or a NUL from one that is offered is probably mistyped. */
 export function mistyped(
   { equals, not_equals: typed = equals }: RuleKeys,
   { values }: RulePreview,
 ): Content {
   if (!typed || values.includes(typed)) return undefined;
   const plain = (text: string) => beforeNul(text).trim().toLowerCase();
-  const meant = values.find((value) => plain(value) === plain(typed));
-  return meant === undefined
+  const meant = [...values, ...offeredValues(values)].find((value) =>
+    plain(value) === plain(typed)
+  );
+  return meant === undefined || meant === typed
     ? h("p.about", null, "No recent reading is ", code(typed), ". The spelling must be exact.")
-    : warning("The devices send ", code(meant), ", which is not ", code(typed), ".");
+    : warning(
+      `The devices ${values.includes(meant) ? "" : "probably "}send `,
+      code(meant),
+      ", which is not ",
+      code(typed),
+      ".",
+    );
 }
 
 export function warningsOnRows(rule: RuleKeys, preview: RulePreview): Content {
@@ -91,14 +100,14 @@ export function warningsOnRows(rule: RuleKeys, preview: RulePreview): Content {
     preview.total === 0 && !own?.missing &&
     warning("No recent row has a value that this rule can judge, so it may never fire."),
     sharedAlert(preview, own),
-    ofOwnField(own),
+    ofOwnField(rule, own),
     mistyped(rule, preview),
   ];
 }
 
 /** Without rows it is only known which fields differ in the topic's messages. */
-export function warningsOnMessages({ by }: RuleKeys, fields: readonly FieldFacts[]): Content {
-  const own = fields.find(({ name }) => name === by);
+export function warningsOnMessages(rule: RuleKeys, fields: readonly FieldFacts[]): Content {
+  const own = fields.find(({ name }) => name === rule.by);
   const differing = fields.filter(({ changes, distinct, examples }) =>
     changes >= distinct && changes > (own?.changes ?? 0) && !areStates(examples)
   );
@@ -111,6 +120,6 @@ export function warningsOnMessages({ by }: RuleKeys, fields: readonly FieldFacts
       named(differing),
       ". If one of these names a device, choose it above, or the devices share one alert.",
     ),
-    ofOwnField(own),
+    ofOwnField(rule, own),
   ];
 }

@@ -21,3 +21,19 @@ function oppositeOf(value: string): string | undefined {
 export function offeredValues(seen: readonly string[]): string[] {
   return [...new Set([...seen, ...seen.flatMap((value) => oppositeOf(value) ?? [])])].sort();
 }
+
+/**
+ * Returns the opposite of `value`, if a rule would take a living device for the bad one.
+ * @param subject is the name of what is watched. A Shelly says `true` or `false` on `.../online`.
+ */
+export function probablyMeant(
+  subject: string,
+  value: string,
+  isHealthy: boolean,
+): string | undefined {
+  const [plain, asFlag] = isHealthy
+    ? [/^offline\b/i, /^(false|0)\b/i]
+    : [/^online\b/i, /^(true|1)\b/i];
+  const isInverted = plain.test(value) || /\bonline$/i.test(subject) && asFlag.test(value);
+  return isInverted ? oppositeOf(value) : undefined;
+}

@@ -269,7 +269,7 @@ function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Cont
       source,
     },
     () => fieldChoice(fields, field, others),
-    { table: open, stored, lastValue, footer: noRowNote(open.table) },
+    { table: open, stored, lastValue, footer: noRowNote(open.table, topic.topic) },
   );
 }
 

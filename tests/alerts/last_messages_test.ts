@@ -1,6 +1,6 @@
 /** The preview of a rule whose table has no row yet. */
 import assert from "node:assert/strict";
-import { offeredValues } from "../../page/views/state_values.ts";
+import { offeredValues, probablyMeant } from "../../page/views/state_values.ts";
 import { kindOfValues } from "../../src/operations/tables/value_kind.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { basic } from "../support/http.ts";
@@ -89,4 +89,13 @@ Deno.test("the form offers the opposite of a state in the device's own spelling"
     ["false", "Online", "ON\n", "0", "open", "0.5"].map((seen) => offeredValues([seen])),
     [["false", "true"], ["Offline", "Online"], ["OFF\n", "ON\n"], ["0", "1"], ["open"], ["0.5"]],
   );
+});
+
+Deno.test("the form questions a state only if it takes a living device for the bad one", () => {
+  assert.equal(probablyMeant("plug/LWT", "Offline", true), "Online");
+  assert.equal(probablyMeant("state", "online", false), "offline");
+  assert.equal(probablyMeant("shelly1/online", "false", true), "true");
+  assert.equal(probablyMeant("shelly1/online", "false", false), undefined);
+  assert.equal(probablyMeant("state", "offline", false), undefined);
+  assert.equal(probablyMeant("water_leak", "true", false), undefined);
 });
