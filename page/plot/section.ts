@@ -147,12 +147,9 @@ export function plotSectionOf(
             all,
             groups.flatMap(({ picture }) => picture.note ?? []),
           ),
-        table && !stored.source && !isRemoved(table.table) &&
-          ruleButton(
-            table,
-            { field: stored.field, kind: data?.kind, value, hasOtherNumbers },
-            !data && !feeds[0].error,
-          ),
+        // The button waits for the plot, which tells a state from a measurement.
+        table && !stored.source && !isRemoved(table.table) && Boolean(data ?? feeds[0].error) &&
+          ruleButton(table, { field: stored.field, kind: data?.kind, value, hasOtherNumbers }),
       ),
     ),
     feeds.slice(1).map(({ body }, i) => addedValue(plot, i + 1, body)),

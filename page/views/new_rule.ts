@@ -280,12 +280,7 @@ function addRule(source: OpenTable, plotted: Plotted): void {
   });
 }
 
-/** The button waits for the plot, which tells a state from a measurement. */
-export function ruleButton(source: OpenTable, plotted: Plotted, isLoading: boolean): Content {
+export function ruleButton(source: OpenTable, plotted: Plotted): Content {
   const onclick = () => addRule(source, plotted);
-  return h(
-    "button",
-    { key: "alert", id: "add-alert", disabled: isLoading, onclick },
-    "Add an alert",
-  );
+  return h("button", { key: "alert", id: "add-alert", onclick }, "Add an alert");
 }
