@@ -58,6 +58,6 @@ report_login() {
   if [ -e "$PENDING/$2.password" ]; then
     report_line "$1" "$2  password $(cat "$PENDING/$2.password")"
   elif [ -e "$ETC/$3" ]; then
-    report_line "$1" "as before; set a password with: sudo saguin --passwd add $ETC/$3 $2"
+    report_line "$1" "as before; if its password is lost: sudo saguin --passwd add $ETC/$3 $2"
   fi
 }
