@@ -87,6 +87,7 @@ Deno.test("a cleared text and a raised limit resolve their alerts after keep_fir
   await using server = await InProcessServer.start(withLimit(25));
   await server.publish(...valuesOn("bare/place", "Home", CLEARED), ["bare/hall", 30]);
   assert.ok(await server.reload(withLimit(40)));
+  await server.rulesHaveRead();
   await server.time.leap(11 * MINUTE);
   await server.stop();
   assert.deepEqual(server.payloads("told").slice(2).map((each) => JSON.parse(each).text), [

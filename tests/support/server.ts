@@ -234,6 +234,14 @@ export class InProcessServer implements AsyncDisposable {
       .map(({ severity, text }) => `${severity}: ${text}`);
   }
 
+  /** New and changed rules read their tables in the background, after a reload or a save. */
+  async rulesHaveRead(): Promise<void> {
+    await until("the rules to read", async () => {
+      const { rules } = await this.answer("alerts/status");
+      return rules.every(({ devices }) => devices !== null);
+    });
+  }
+
   /** Runs a statement as another program would, and returns the first column of its rows. */
   sql(statement: string): unknown[] {
     using database = openDatabase(this.place.database);

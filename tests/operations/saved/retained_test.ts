@@ -34,10 +34,7 @@ class Site extends InProcessServer {
   }
 
   async firing() {
-    await until(
-      "the rules to read",
-      async () => (await this.answer("alerts/status")).rules.every((it) => it.devices !== null),
-    );
+    await this.rulesHaveRead();
     return (await this.answer("alerts")).alerts.map(({ topic }) => topic).sort();
   }
 
@@ -257,6 +254,7 @@ Deno.test("N101 a save does not show a dismissed device to the other rules", asy
   await site.restart(3 * DAY);
   await site.page.change("add-route", { route: { ...ROUTE, retention_period: "1d" } });
   await site.page.change("add-rule", { name: "dead", rule: DEAD });
+  assert.deepEqual(await site.firing(), []);
   await site.watch("another");
   assert.deepEqual(await site.firing(), ["z/a"]);
   await site.act("dismiss-device", { topic: "z/a" });
