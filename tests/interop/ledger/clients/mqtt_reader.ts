@@ -32,7 +32,8 @@ export class MqttReader extends MqttClient implements Consumer {
   protected behaviour: Behaviour = "prompt";
   /** The lowest QoS that a filter was granted, once the session has its subscriptions. */
   #granted: number | undefined;
-  readonly #unreleased = new Set<number>();
+  /** The payload of each packet identifier that waits for its PUBREL. */
+  readonly #unreleased = new Map<number, string>();
   #withheld: (() => void)[] = [];
 
   constructor(run: Run, readonly reading: ReaderOptions) {
@@ -107,8 +108,13 @@ export class MqttReader extends MqttClient implements Consumer {
     if (qos === 2 && this.#unreleased.has(packetId)) {
       const message = ledger.find(payload);
       if (message) ledger.note(message, `${this.name} took packet ${packetId} for a repeat`);
+      const held = ledger.find(this.#unreleased.get(packetId)!);
+      if (message && held && held !== message) {
+        const events = held.history.filter((event) => event.includes(this.name)).join("; ");
+        ledger.note(message, `#${held.id} on ${held.stream.topic} had no PUBREL (${events})`);
+      }
     } else this.deliver(packet, payload);
-    if (qos === 2) this.#unreleased.add(packetId);
+    if (qos === 2) this.#unreleased.set(packetId, payload);
     if (qos === 0) return;
     this.answer(() => this.write((qos === 1 ? encodePuback : encodePubrec)({ packetId })));
   }
