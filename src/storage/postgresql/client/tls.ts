@@ -4,11 +4,10 @@
  */
 import { once } from "node:events";
 import type { Socket } from "node:net";
-import { getCACertificates } from "node:tls";
 import type { PostgresqlUrl, ServerAddress } from "../../../config/values/postgresql_url.ts";
 import type { Log } from "../../../platform/log/log.ts";
 import { connectTcp } from "../../../platform/net/connect.ts";
-import { systemAuthorities } from "../../../platform/tls/authorities.ts";
+import { runtimeAuthorities, systemAuthorities } from "../../../platform/tls/authorities.ts";
 import { connectTls } from "../../../platform/tls/client.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
 
@@ -68,7 +67,7 @@ export function tlsConnector(
   const least = parameters.get("channel_binding") === "require" ? "key" : "nothing";
   const verify = mode === "verify-full" ? "host" : verifiesChain ? "chain" : least;
   const ca = verifiesServer
-    ? roots ?? [systemAuthorities(), ...getCACertificates("default")].join("\n")
+    ? roots ?? `${systemAuthorities()}\n${runtimeAuthorities()}`
     : undefined;
   const allowUnprovedServer = parameters.get("allow_unproved_server") === "true";
   const tls = { ca, cert, key, allowUnprovedServer };
