@@ -1,9 +1,9 @@
 import { dirname } from "node:path/posix";
-import { DatabaseSync } from "node:sqlite";
 import { providersInUse } from "../config/providers_in_use.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { setDataFolder, systemFolder, temporaryFolder } from "../platform/temporary_folder.ts";
 import { ifReachable } from "./places.ts";
+import { openInMemory } from "../storage/sqlite/file/open_database.ts";
 
 /**
  * Says where temporary files go if the system has no folder for them, or a relative one. Call it
@@ -19,7 +19,7 @@ export function placeTemporaryFiles(configuration: Configuration, dataFolder: st
   if (sqlite === undefined || system?.wasRelative === false) return;
   const chosen = temporaryFolder();
   // SQLite would try the working directory. The pragma holds for all connections of the process.
-  const database = new DatabaseSync(":memory:");
+  const database = openInMemory();
   try {
     database.exec(`PRAGMA temp_store_directory = '${chosen.replaceAll("'", "''")}'`);
   } catch {

@@ -12,6 +12,7 @@ import { loading } from "./loading.ts";
 import { logMessages } from "./log_messages.ts";
 import { typeNames } from "./names.ts";
 import type { Check } from "./tree.ts";
+import { wrappers } from "./wrappers.ts";
 
 const RULES = "rfcs/rules/delivery.md";
 const INDEX = "rfcs/manual/README.md";
@@ -140,4 +141,24 @@ Deno.test("the pathname of a module's URL is refused, and that of a request is n
   const source = `fileURLToPath(${url});\n${url}\n  .pathname;\nnew URL(request.url).pathname;`;
   const found = fileUrls(new Map([["bench/a.ts", source]]));
   assert.deepEqual(found.map((line) => line.split(": ")[0]), ["bench/a.ts:2"]);
+});
+
+Deno.test("a database or a TLS connection may be opened only through its wrapper", () => {
+  const found = (source) => wrappers(new Map([["src/a.ts", source]])).length;
+  const allowed = 'import type {\n  DatabaseSync,\n} from "node:sqlite";\n' +
+    "/** A copy by `VACUUM INTO`. */\nawait cursor.fetch();\n";
+  assert.equal(found(allowed), 0);
+  const bypasses = [
+    'import { DatabaseSync as Other } from "node:sqlite";',
+    'await import("node:sqlite");',
+    'database.prepare("ATTACH ? AS other");',
+    'database.prepare("VACUUM INTO ?");',
+    'import { rootCertificates } from "node:tls";',
+    'import { connect, type TLSSocket } from "node:tls";',
+    'import { request } from "node:https";',
+    "await Deno.connectTls(options);",
+    "new WebSocket(url);",
+    "await fetch(url);",
+  ];
+  for (const line of bypasses) assert.equal(found(allowed + line), 1, line);
 });

@@ -15,6 +15,7 @@ import { loading } from "./loading.ts";
 import { logMessages } from "./log_messages.ts";
 import { typeNames } from "./names.ts";
 import { readTree } from "./tree.ts";
+import { wrappers } from "./wrappers.ts";
 
 const CHECKS = [
   coverageOfRules,
@@ -30,6 +31,7 @@ const CHECKS = [
   logMessages,
   typeNames,
   fileUrls,
+  wrappers,
 ];
 
 const tree = readTree(`${Deno.args[0] ?? "."}/`);

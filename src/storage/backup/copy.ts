@@ -1,6 +1,6 @@
 /** Makes a consistent and checked copy of a SQLite database, also while a broker writes to it. */
 import { dirname } from "node:path/posix";
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { inheritOwner } from "../../platform/file_owner.ts";
 import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { checkDatabase } from "../damage/check/check_database.ts";
@@ -22,6 +22,7 @@ import { copyFiles } from "./files_copy.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
 import { spaceCheck } from "./room.ts";
+import { openDatabase } from "../sqlite/file/open_database.ts";
 
 /** On NFS and SMB, a lock on the copy itself would exclude SQLite's own locks. */
 const LOCK = ".lock";
@@ -190,7 +191,7 @@ function beginReading(
  * reading it creates no extra files. A broker switches the file back to WAL when it opens it.
  */
 function leaveWalMode(path: string): void {
-  const database = new DatabaseSync(path);
+  const database = openDatabase(path);
   try {
     pragma(database, "journal_mode=DELETE");
   } finally {
@@ -200,7 +201,7 @@ function leaveWalMode(path: string): void {
 
 /** By the time that a copy is used, a broker may have run on its source. */
 function removeStopNumbers(path: string): void {
-  using database = new DatabaseSync(path);
+  using database = openDatabase(path);
   pragma(database, "journal_mode=MEMORY");
   database.prepare("DELETE FROM positions WHERE channel = ?").run(STOP_NUMBERS);
 }

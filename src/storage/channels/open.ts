@@ -1,5 +1,5 @@
 /** Opens the channels of a database, a backup, a snapshot directory or a PostgreSQL schema. */
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";

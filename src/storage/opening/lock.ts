@@ -1,4 +1,4 @@
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inheritOwner } from "../../platform/file_owner.ts";
 import { createPrivate, inodeAt } from "../../platform/files.ts";
@@ -12,6 +12,7 @@ import {
   SQLITE_NOTADB,
   sqliteCode,
 } from "../sqlite/errors/result_codes.ts";
+import { openDatabase } from "../sqlite/file/open_database.ts";
 
 const TRY_EVERY_MS = 100;
 
@@ -80,7 +81,7 @@ export class ProviderLock {
     try {
       created = createPrivate(path);
       const inode = Deno.statSync(path).ino;
-      database = new DatabaseSync(path);
+      database = openDatabase(path);
       // In a folder such as /tmp, even root may be unable to open it afterwards.
       if (created && ownedLike !== undefined) inheritOwner(path, ownedLike);
       claim(database);

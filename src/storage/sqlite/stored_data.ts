@@ -2,7 +2,7 @@
  * Tries a start on a SQLite file without changing it. The steps that write run on a copy in memory,
  * which has the file's whole schema but only the rows that those steps read.
  */
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import type { SqliteProviderConfiguration } from "../../config/configuration.ts";
 import { documentView, quoted, topicIndex } from "../../config/ingest/names.ts";
 import { type Column, columnsOf, type IngestTable } from "../../config/ingest/table.ts";
@@ -27,6 +27,7 @@ import { hasTable, openPart } from "./workers/schema/upgrade.ts";
 import { refuseForeignLog } from "../damage/files/foreign_log.ts";
 import { refuseEmptied } from "../damage/files/log_file.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
+import { openInMemory } from "./file/open_database.ts";
 
 const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 
@@ -52,7 +53,7 @@ export class SqliteStoredData implements StoredData {
   get #database(): DatabaseSync {
     if (this.#opened !== undefined) return this.#opened;
     refuseEmptied(this.#path);
-    if (sizeOf(this.#path) === 0) return this.#opened = new DatabaseSync(":memory:");
+    if (sizeOf(this.#path) === 0) return this.#opened = openInMemory();
     if (Deno.statSync(this.#path).isDirectory) throw new Error("is a folder, and no database");
     refuseForeignLog(this.#path);
     return this.#opened = this.open(this.#path);
@@ -135,7 +136,7 @@ export class SqliteStoredData implements StoredData {
     const filePath = this.#path;
     const say = () => {};
     const isNew = isEmpty(file);
-    using copy = new DatabaseSync(":memory:");
+    using copy = openInMemory();
     if (isNew) createSchema(copy, "", 0n);
     else {
       copySchema(file, copy);

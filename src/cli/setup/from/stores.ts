@@ -1,6 +1,6 @@
 /** Checks and copies a source's databases and snapshots. Nothing here adds a file beside them. */
 import { statfsSync } from "node:fs";
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { checkDatabase } from "../../../storage/damage/check/check_database.ts";
 import { neverHadLog } from "../../../storage/damage/files/log_file.ts";
 import { BESIDE_DATABASE } from "../../../storage/migrate/steps/places.ts";
@@ -21,6 +21,7 @@ import {
 import { partFault } from "../../../storage/sqlite/workers/schema/upgrade.ts";
 import { entryAt, hasPlainFile, removeWhole, stepsTo } from "./plain_files.ts";
 import { CannotCarry } from "./source.ts";
+import { openDatabase } from "../../../storage/sqlite/file/open_database.ts";
 
 export const SCRATCH_FOLDER = ".checked-copy";
 
@@ -66,7 +67,7 @@ export function demandStopped(store: string): void {
 }
 
 function querying<T>(path: string, query: (database: DatabaseSync) => T): T {
-  const database = new DatabaseSync(path, { readOnly: true });
+  const database = openDatabase(path, { readOnly: true });
   try {
     // The runtime would wait five seconds for a running broker.
     database.exec("PRAGMA busy_timeout=0");

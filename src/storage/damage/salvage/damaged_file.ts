@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { statfsSync } from "node:fs";
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { dirname } from "node:path/posix";
 import { inheritOwner } from "../../../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../../../platform/files.ts";
@@ -37,6 +37,7 @@ import { BEFORE_SECOND_READ_MS } from "../files/second_read.ts";
 import { FailedReads, fails, FailureHasPassed } from "./failed_reads.ts";
 import { isFailedRead, mayPass } from "../../sqlite/errors/result_codes.ts";
 import { freeSpaceOf } from "../../sqlite/file/free_space.ts";
+import { openDatabase } from "../../sqlite/file/open_database.ts";
 
 /** A row of `sqlite_schema`. */
 export interface SchemaObject {
@@ -213,7 +214,7 @@ export class DamagedFile {
     this.database.close();
     lengthen();
     {
-      using empty = new DatabaseSync(`${this.path}-empty`);
+      using empty = openDatabase(`${this.path}-empty`);
       empty.exec(`PRAGMA page_size=${this.pageSize}; CREATE VIEW v AS SELECT 1; DROP VIEW v`);
       const first = bytesAt(`${this.path}-empty`, 0, this.pageSize);
       using file = Deno.openSync(this.path, { write: true });

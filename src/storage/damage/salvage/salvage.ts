@@ -1,5 +1,4 @@
 /** Copies all that SQLite can still read of a damaged database into a sound one. */
-import { DatabaseSync } from "node:sqlite";
 import { inheritOwner } from "../../../platform/file_owner.ts";
 import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
@@ -29,6 +28,7 @@ import { pauseThread } from "../files/second_read.ts";
 import { FileSystemFailure, UnreadableBlock } from "../files/blocks.ts";
 import { repairProgress } from "../../sqlite/workers/bookkeeping/progress_repairs.ts";
 import { readerInWords } from "../../sessions/readers.ts";
+import { openDatabase } from "../../sqlite/file/open_database.ts";
 
 /** A salvage begins again if a failed read turns out to have passed. */
 const MOST_TRIES = 3;
@@ -99,7 +99,7 @@ async function tryToSalvage(
     } finally {
       progress.examined?.(file);
     }
-    using database = new DatabaseSync(partial, { enableForeignKeyConstraints: false });
+    using database = openDatabase(partial, { enableForeignKeyConstraints: false });
     pragma(database, `page_size=${file.pageSize}`);
     pragma(database, `cache_size=-${CACHE_KIB}`);
     pragma(database, "synchronous=OFF");

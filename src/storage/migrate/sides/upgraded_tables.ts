@@ -2,10 +2,11 @@
  * Upgrades tables of an older SQLite file in an in-memory copy. An export can then read the
  * sessions and channel offsets without changing the file.
  */
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { iterate } from "../../sqlite/workers/connection/statements.ts";
 import { schemaVersion, tableNames, upgradeSchema } from "../../sqlite/workers/schema/schema.ts";
 import { atomically, columnsOfTable } from "../../sqlite/workers/schema/upgrade.ts";
+import { openInMemory } from "../../sqlite/file/open_database.ts";
 
 export const COUNTER_TABLES = ["channels", "positions"];
 
@@ -26,7 +27,7 @@ export function upgradedTables(file: DatabaseSync, tables: readonly string[]): D
     "SELECT sql FROM sqlite_schema WHERE tbl_name = ? AND " +
       "(type = 'table' OR type = 'index' AND name GLOB 'saguin_*') ORDER BY type DESC",
   );
-  const copy = new DatabaseSync(":memory:");
+  const copy = openInMemory();
   try {
     atomically(copy, () => {
       for (const table of tableNames(version)) {

@@ -1,4 +1,4 @@
-import { DatabaseSync, type DatabaseSyncOptions, type StatementSync } from "node:sqlite";
+import type { DatabaseSync, DatabaseSyncOptions, StatementSync } from "node:sqlite";
 import { behindLinks, inodeAt } from "../../../../platform/files.ts";
 import { errorText } from "../../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../../platform/temporary_folder.ts";
@@ -19,6 +19,7 @@ import { unlessLocked } from "../../../../platform/locked_files.ts";
 import { refuseEmptied } from "../../../damage/files/log_file.ts";
 import { advisedText, reportDamage, showsDamage } from "../../errors/damage.ts";
 import { demandReadable, isOfBadSector } from "../../../damage/files/blocks.ts";
+import { openDatabase } from "../../file/open_database.ts";
 
 /** How long a statement waits when another program holds a lock. */
 export const BUSY_TIMEOUT_MS = 5000;
@@ -85,7 +86,7 @@ export function failureOf(error: unknown, filePath: string): Failure {
  */
 export function openWaiting(filePath: string, options: DatabaseSyncOptions = {}): DatabaseSync {
   try {
-    return new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS, ...options });
+    return openDatabase(filePath, { timeout: BUSY_TIMEOUT_MS, ...options });
   } catch (error) {
     // SQLite reads the file's header here, and the runtime drops the code of that failure.
     if (suggestsFailedRead(errorText(error))) Object(error).errcode ??= SQLITE_IOERR_READ;

@@ -3,7 +3,7 @@
  * definition. It only reads, and only small tables, so that it does not delay a start. The records of
  * channels are left out, since their offsets show a loss.
  */
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { FAULT, type Fault, faultSql, garbledArguments } from "../../../damage/check/faults.ts";
 import { BROADCAST_LOG } from "../../../contract.ts";
 import { sqliteCode } from "../../errors/result_codes.ts";
@@ -22,6 +22,7 @@ import {
 import { cached } from "./statements.ts";
 import { openPart } from "../schema/upgrade.ts";
 import { matchProgressColumn } from "../schema/progress_column.ts";
+import { openInMemory } from "../../file/open_database.ts";
 
 /** This holds some thousand values, jobs or sessions, and an SD card reads it within a second. */
 const SMALL_TABLE_BYTES = 1024 * 1024;
@@ -91,7 +92,7 @@ function definitionsIn(database: DatabaseSync): Map<string, string> {
 }
 
 function ownDefinitions(storedPositions: string | undefined): Map<string, string> {
-  using database = new DatabaseSync(":memory:");
+  using database = openInMemory();
   createSchema(database, "", 0n);
   openPart(database, AMQP_TABLES);
   addChecksumColumns(database, GUARDED_TABLES);

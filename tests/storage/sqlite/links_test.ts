@@ -1,0 +1,72 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { openDatabase } from "../../../src/storage/sqlite/file/open_database.ts";
+import { RUN_WITHOUT_LINKS } from "../../support/without_links.ts";
+
+const LINKS = {
+  "data": "disk",
+  "chain": "data",
+  "file.db": "data/old.db",
+  "dangling.db": "chain/later.db",
+  "disk/inner/up.db": "../above.db",
+  "deep": "disk/inner",
+  "unplugged": "nowhere",
+  "loop": "loop",
+};
+
+function linkedFolder() {
+  const path = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "$& " }));
+  Deno.mkdirSync(`${path}/disk/inner`, { recursive: true });
+  Deno.writeTextFileSync(`${path}/disk/old.db`, "");
+  for (const [name, target] of Object.entries(LINKS)) Deno.symlinkSync(target, `${path}/${name}`);
+  return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
+}
+
+/** Returns the files that `paths` open on a runtime that refuses links. */
+function locations(folder, paths) {
+  const source = import.meta.resolve("../../../src/storage/sqlite/file/open_database.ts");
+  const input = `import { openDatabase } from "${source}";
+    for (const path of Deno.args) console.log(openDatabase(path).location());`;
+  const args = [...RUN_WITHOUT_LINKS, "-", ...paths];
+  const options = { input, cwd: folder.path, stdio: "pipe", encoding: "utf8" };
+  return execFileSync(Deno.execPath(), args, options).trim().split("\n");
+}
+
+Deno.test("a database opens behind links, even if the runtime refuses them", () => {
+  using folder = linkedFolder();
+  const opened = {
+    "data/old.db": "disk/old.db",
+    [`${folder.path}/chain/new.db`]: "disk/new.db",
+    "file.db": "disk/old.db",
+    "dangling.db": "disk/later.db",
+    "deep/up.db": "disk/above.db",
+    "deep/../beside.db": "beside.db",
+    "file:a.db?mode=ro": "file:a.db?mode=ro",
+  };
+  assert.deepEqual(
+    locations(folder, Object.keys(opened)),
+    Object.values(opened).map((path) => `${folder.path}/${path}`),
+  );
+});
+
+Deno.test("a failure to open names the path as it was given, and not where its links lead", () => {
+  using folder = linkedFolder();
+  for (const name of ["data/missing.db", "dangling.db", "unplugged/a.db", "loop"]) {
+    const path = `${folder.path}/${name}`;
+    const message = `unable to open database file: ${path}`;
+    assert.throws(() => openDatabase(path, { readOnly: true }), { message });
+  }
+});
+
+Deno.test(
+  "a link into /dev/shm is left to the runtime",
+  { ignore: !existsSync("/dev/shm") },
+  () => {
+    using folder = linkedFolder();
+    const memory = Deno.makeTempDirSync({ dir: "/dev/shm" });
+    using _ = { [Symbol.dispose]: () => Deno.removeSync(memory, { recursive: true }) };
+    Deno.symlinkSync(memory, `${folder.path}/memory`);
+    assert.throws(() => locations(folder, ["memory/a.db"]), /unable to open.*memory\/a\.db/);
+  },
+);
