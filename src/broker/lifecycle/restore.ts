@@ -9,13 +9,13 @@ import type { RestoredHandover } from "../channels/groups/handovers.ts";
 import type { Context } from "../context.ts";
 import { channelLabels } from "../session/delivery.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
-import { LOG_ENTRY_BYTES } from "../session/log_rows.ts";
+import { type AssigningGroup, LOG_ENTRY_BYTES } from "../session/log_rows.ts";
 import type { CutWill } from "./cut_wills.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
 import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
-import { restoredEntry } from "../session/window.ts";
+import { releasedEntry, restoredEntry } from "../session/window.ts";
 import { rangesEnd } from "../../storage/sessions/acknowledged_ranges.ts";
 import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
@@ -47,7 +47,7 @@ interface RestoredGroup {
 export class Restoration {
   /** Messages of the broadcast log below a session's offset are not queued for it again. */
   readonly #sessions = new Map<Session, Offset>();
-  /** The deliveries that were in flight, by log offset. */
+  /** The deliveries that were in flight, by log offset, until their message is found. */
   readonly #inFlight = new Map<Offset, { session: Session; row: InFlight }[]>();
   readonly #groups = new SubscriptionTree<RestoredGroup>();
   readonly #returned = new Map<Offset, ShareGroup[]>();
@@ -187,7 +187,6 @@ export class Restoration {
   async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;
     const { store } = broadcastLog;
-    const withoutPayload: Offset[] = [];
     const read = (from: Offset) =>
       from < store.next() ? store.readFrom(from, READ_RECORDS, READ_BYTES) : undefined;
     for (let reading = read(store.floor()); reading !== undefined;) {
@@ -206,15 +205,27 @@ export class Restoration {
           ? await broadcastLog.payloads.restore(stored)
           : stored;
         if (record !== undefined) broadcastLog.restore(record.offset, this.#owers(record));
-        else if (this.#inFlight.has(stored.offset)) withoutPayload.push(stored.offset);
       }
       this.#limitGarbage();
     }
     broadcastLog.payloads.restored();
     // This stores the session's cursor too, which is right only after the whole log is read.
-    for (const { session, row } of withoutPayload.flatMap((at) => this.#inFlight.get(at)!)) {
-      session.rows!.drop(row.packetId, row.offset);
+    for (const rows of this.#inFlight.values()) {
+      for (const { session, row } of rows) this.#endWithoutMessage(session, row);
     }
+  }
+
+  /** At QoS 2, a PUBREL is still sent so that the client frees the packet identifier. */
+  #endWithoutMessage(session: Session, row: InFlight): void {
+    const rows = session.rows!;
+    if (row.qos === 1) return rows.drop(row.packetId, row.offset);
+    const entry = releasedEntry(row, rows.log);
+    session.outbox.window.add(entry);
+    rows.log.restore(entry, this.#groupOf(row));
+  }
+
+  #groupOf({ group }: InFlight): AssigningGroup | undefined {
+    return group === "" ? undefined : this.deps.shares.heir(group);
   }
 
   /**
@@ -234,6 +245,7 @@ export class Restoration {
       else sentByGroups.add(row.group);
       owers++;
     }
+    this.#inFlight.delete(offset);
     const concerned = onlyFor === ""
       ? this.deps.broadcast.subscribers(message.topic)
       : [this.sessions.registry.get(onlyFor)];
@@ -265,7 +277,7 @@ export class Restoration {
     session.outbox.window.add(entry);
     // A retained message was sent before messages with lower offsets, so resend it before them too.
     if (message.onlyFor !== "") entry.order -= Number.MAX_SAFE_INTEGER;
-    log.restore(entry, row.group === "" ? undefined : this.deps.shares.heir(row.group));
+    log.restore(entry, this.#groupOf(row));
   }
 
   /** Returns how many groups still need the message. `sent` names those that have it in flight. */

@@ -5,14 +5,7 @@
 import { type InFlight, sessionReader } from "../../storage/contract.ts";
 import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
 import { groupReader } from "../../storage/sessions/readers.ts";
-import {
-  type Message,
-  newMessage,
-  NO_HEADERS,
-  type Offset,
-  ownedMessage,
-  recordSize,
-} from "../../storage/record.ts";
+import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { RestoredHandover } from "../channels/groups/handovers.ts";
@@ -23,14 +16,16 @@ import { type ChannelRows, NO_RECORD, type RowOrigin } from "../session/channel_
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
-import { restoredEntry, type WindowEntry, type WindowSource } from "../session/window.ts";
+import {
+  releasedEntry,
+  restoredEntry,
+  type WindowEntry,
+  type WindowSource,
+} from "../session/window.ts";
 import { deletedDeliveries } from "./gaps.ts";
 
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
-
-/** A placeholder message for a QoS 2 exchange whose PUBLISH will not be sent again. */
-const NO_MESSAGE = newMessage({ qos: 2 });
 
 export interface SessionRow extends InFlight {
   readonly session: Session;
@@ -234,19 +229,9 @@ class ChannelRestoration {
   }
 }
 
-/** Restores a QoS 2 delivery in which only PUBREL and PUBCOMP remain. */
 function released(row: SessionRow, source: WindowSource): WindowEntry {
-  const { qos, session } = row;
-  const delivery = {
-    message: NO_MESSAGE,
-    qos,
-    retain: false,
-    identifiers: [],
-    labels: NO_HEADERS,
-    expiry: undefined,
-  };
-  const entry = restoredEntry({ ...row, state: "received" }, source, delivery, 0);
-  session.outbox.window.add(entry);
+  const entry = releasedEntry(row, source);
+  row.session.outbox.window.add(entry);
   return entry;
 }
 

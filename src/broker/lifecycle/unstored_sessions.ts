@@ -151,8 +151,7 @@ export class UnstoredSessions {
     }
     for (const consumer of consumers()) consumer.sessionStored();
     const rows = session.rows!;
-    for (const row of rows.log.image()) rows.put(row);
-    rows.touch();
+    rows.sessionStored();
     await this.context.drain.write(rows, "departed");
   }
 

@@ -33,6 +33,9 @@ export interface RowOrigin {
   stored?(entry: WindowEntry): void;
 }
 
+/** No channel can have this name, so a start ends such a row with a PUBREL. */
+const FROM_MEMORY: RowOrigin = { channel: "$memory", group: "" };
+
 interface InFlightRow {
   readonly entry: WindowEntry;
   readonly origin: RowOrigin;
@@ -95,6 +98,21 @@ export class ChannelRows {
     };
     this.#rows.set(entry.packetId, row);
     this.writer.put(inFlight(row));
+  }
+
+  /**
+   * Stores only the packet identifier of a QoS 2 delivery that was sent without a row. Neither its
+   * PUBLISH nor its PUBREL waits for the write, because storage may refuse that as it did the message.
+   */
+  addIdentifier(entry: WindowEntry): void {
+    const row = { entry, origin: FROM_MEMORY, offset: NO_RECORD };
+    this.#rows.set(entry.packetId, row);
+    this.outbox.window.afterRemoval ??= (ended) => {
+      if (this.#rowOf(ended)?.origin === FROM_MEMORY) this.remove(ended);
+    };
+    this.writer.put(inFlight(row));
+    // The background flush repeats a write that fails, and logs it.
+    this.writer.flush().catch(() => {});
   }
 
   /** Registers an in-flight delivery that was loaded from storage at startup. Writes nothing. */

@@ -382,8 +382,8 @@ export class Outbox implements BurstReader {
     this.#resendSome();
   }
 
-  /** At QoS 2, a PUBREL is sent, so that the client frees the packet identifier. */
-  skipWithheld(entry: WindowEntry): void {
+  /** Ends a delivery that is not resent. At QoS 2, a PUBREL lets the client free the packet identifier. */
+  skip(entry: WindowEntry): void {
     if (entry.qos === 1) {
       this.window.remove(entry);
       return entry.source.acknowledged?.(entry);
@@ -490,8 +490,7 @@ export class Outbox implements BurstReader {
       } else if (entry.source.neverSkips) return this.#tooLarge(entry);
       else {
         entry.source.tooLarge?.(entry);
-        this.window.remove(entry);
-        entry.source.acknowledged?.(entry);
+        this.skip(entry);
       }
     }
   }

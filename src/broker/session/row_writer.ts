@@ -92,6 +92,16 @@ export class RowWriter implements Flushable {
     this.touch();
   }
 
+  /** Call it when a session that lived in memory has been stored, after its readers have added their rows. */
+  sessionStored(): void {
+    for (const row of this.log.image()) this.put(row);
+    for (const entry of this.session.outbox.window.entries()) {
+      const hasRow = this.log.has(entry.packetId) || this.#channels?.has(entry.packetId);
+      if (entry.qos === 2 && !hasRow) this.channels.addIdentifier(entry);
+    }
+    this.touch();
+  }
+
   drop(packetId: number, offset: Offset, origin?: RowOrigin): void {
     if (!this.session.keepsRows) return;
     this.changes.put.delete(packetId);

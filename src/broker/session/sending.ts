@@ -252,7 +252,7 @@ export function resendWithheld(
   const right = askRight(source, session, entry.delivery.message.topic);
   if (right === "undecided" || right === "denied" && !session.access!.rules.narrows) return false;
   if (right === "send") session.outbox.sendWithheld(entry);
-  else session.outbox.skipWithheld(entry);
+  else session.outbox.skip(entry);
   return true;
 }
 
@@ -264,13 +264,14 @@ function putInFlight(
 ): WindowEntry | undefined {
   if (tracker.put !== undefined) return tracker.put(session, outgoing, delivery);
   const { outbox } = session;
-  const origin = tracker.storing || delivery.qos === 2 && session.keepsRows
-    ? tracker.origin
-    : undefined;
+  const needsRow = delivery.qos === 2 && session.keepsRows;
+  const origin = tracker.storing || needsRow ? tracker.origin : undefined;
   if (origin !== undefined) return session.rows!.channels.send(tracker, origin, outgoing, delivery);
   const { offset, bytes } = outgoing;
   const entry = newEntry(tracker, offset, delivery, bytes, outbox.window.nextId());
-  return outbox.send(entry) ? entry : undefined;
+  if (!outbox.send(entry)) return undefined;
+  if (needsRow) session.rows!.channels.addIdentifier(entry);
+  return entry;
 }
 
 function build<M extends BorrowedMessage>(

@@ -1,6 +1,6 @@
 import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import type { InFlight } from "../../storage/contract.ts";
-import type { Offset } from "../../storage/record.ts";
+import { newMessage, NO_HEADERS, type Offset } from "../../storage/record.ts";
 import type { RoomBudget } from "../room/budget.ts";
 import type { Delivery } from "./link.ts";
 
@@ -132,6 +132,21 @@ export function restoredEntry(
   return entry;
 }
 
+const NO_MESSAGE = newMessage({ qos: 2 });
+
+/** Like `restoredEntry`, for a delivery whose PUBLISH is not sent again. At QoS 2, its PUBREL is. */
+export function releasedEntry(row: InFlight, source: WindowSource): WindowEntry {
+  const delivery = {
+    message: NO_MESSAGE,
+    qos: row.qos,
+    retain: false,
+    identifiers: [],
+    labels: NO_HEADERS,
+    expiry: undefined,
+  };
+  return restoredEntry({ ...row, state: "received" }, source, delivery, 0);
+}
+
 /** A window may have so many entries whatever the others hold. mosquitto allows 20. */
 export const ASSURED_ENTRIES = 64;
 
@@ -172,6 +187,8 @@ export class Window {
   #receiveMaximum = LARGEST_PACKET_ID;
   #reportedEntries = 0;
   #reportedBytes = 0;
+  /** Called when an entry has left, so that its packet identifier is free. */
+  afterRemoval: ((entry: WindowEntry) => void) | undefined;
 
   constructor(private readonly maximumBytes: number, private room?: RoomBudget) {}
 
@@ -309,6 +326,7 @@ export class Window {
     entry.inFlight = false;
     if (this.room !== undefined) this.#report();
     if (this.#size === 0 && this.#places.length > KEPT_PLACES) this.#places = NOWHERE;
+    this.afterRemoval?.(entry);
   }
 
   /** Call it only for a delivery in the state `sent` that has not been resent yet. */

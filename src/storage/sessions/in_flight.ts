@@ -18,6 +18,12 @@ const CHANNEL = "$channel/";
 /** An SQL condition on the table of in-flight messages, for SQLite and PostgreSQL. */
 export const IN_BROADCAST_LOG = `coalesce(share_group, '') NOT LIKE '${CHANNEL}%'`;
 
+/**
+ * The rows that a start deletes if the log lacks their message. One at QoS 2 stays, because the
+ * client holds its packet identifier until it gets a PUBREL.
+ */
+export const NEEDS_LOG_RECORD = `qos <> 2 AND ${IN_BROADCAST_LOG}`;
+
 export function originText({ channel, group }: InFlightOrigin): string {
   if (channel === undefined) return group;
   return group === "" ? CHANNEL + channel : `${CHANNEL}${channel}/${group}`;

@@ -162,6 +162,17 @@ export function sessionsScript(subject: Subject): void {
     assert.deepEqual((await sessionsOf(store))[0].inFlight, put);
   });
 
+  Deno.test(`${name}: an in-flight row at QoS 2 outlasts its message`, async () => {
+    await using opened = await subject.open();
+    await fillLog(opened.provider);
+    const store = opened.provider.sessions();
+    const put = [sent(1, 3, { qos: 2, group: GROUP }), sent(2, 7, { qos: 2 })];
+    await opened.provider.append(BROADCAST_LOG).removeMany([3, 7]);
+    await store.begin(session("a"), 5, "answering");
+    await store.change({ clientId: "a", put, drop: [] }, "connected");
+    assert.deepEqual((await sessionsOf(store))[0].inFlight, put);
+  });
+
   Deno.test(`${name}: a write for a session that is not held is refused, its neighbours go on`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);

@@ -223,7 +223,7 @@ export class OpenDeliveries implements RowOrigin {
       next = entry.newer;
       if (entry.state !== "withheld" || resendWithheld(consumer, session, entry)) continue;
       if (consumer.paused || session.grant(entry.delivery.message) !== undefined) return entry;
-      session.outbox.skipWithheld(entry);
+      session.outbox.skip(entry);
     }
     this.#withholding = false;
     return undefined;

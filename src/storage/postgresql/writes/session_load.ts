@@ -2,7 +2,7 @@ import { BROADCAST_LOG, type SessionPage } from "../../contract.ts";
 import type { LoadedSessions } from "../../database/requests/messages.ts";
 import { inFlightOf, sessionOf } from "../../database/columns/row_mappers.ts";
 import { parseSubscription } from "../../database/columns/session_text.ts";
-import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
+import { IN_BROADCAST_LOG, NEEDS_LOG_RECORD } from "../../sessions/in_flight.ts";
 import { Raised, type Rows, type Statement } from "../client/statement.ts";
 import type { Plan } from "./plan.ts";
 
@@ -71,7 +71,7 @@ function repairs(now: bigint, diskFull: boolean): Statement[] {
         FROM session_inflight WHERE ${IN_BROADCAST_LOG}
           AND "offset" >= (SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`],
     [`DELETE FROM session_inflight t WHERE share_group IS NULL AND "offset" < ${cursor('"offset"')}
-        OR ${IN_BROADCAST_LOG} AND (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
+        OR ${NEEDS_LOG_RECORD} AND (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
   ];
 }
 

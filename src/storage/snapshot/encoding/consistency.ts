@@ -56,7 +56,7 @@ export interface LoadedLog {
 
 /**
  * Gives each session its position from the broadcast log. A session without one has ended and is
- * dropped. An in-flight message of the log is dropped if the log no longer has it, or if it is
+ * dropped. An in-flight message of the log is dropped if it has QoS 1 and the log lacks it, or if it is
  * before the position and did not come through a shared subscription. Throws a SnapshotFault if a
  * session has more in flight than its Receive Maximum, or a message past the end of the log.
  */
@@ -75,8 +75,9 @@ export function joinSessions(
     const position = cursors.get(sessionReader(clientId));
     if (position === undefined) continue;
     const { offset: cursor, acknowledgedRanges } = position;
-    const kept = inFlight.filter(({ offset, group, channel }) =>
-      channel !== undefined || ((offset >= cursor || group !== "") && has(log.records, offset))
+    const kept = inFlight.filter(({ offset, qos, group, channel }) =>
+      channel !== undefined ||
+      ((offset >= cursor || group !== "") && (qos === 2 || has(log.records, offset)))
     );
     sessions.push({ record, cursor, ...rangesField(acknowledgedRanges), inFlight: kept });
   }

@@ -38,6 +38,16 @@ export class MqttReader extends MqttClient implements Consumer {
 
   constructor(run: Run, readonly reading: ReaderOptions) {
     super(run, reading);
+    run.hooks.settled.push(() => this.#checkReleased());
+  }
+
+  /** An identifier without its PUBREL costs a message whenever the broker next uses it. */
+  async #checkReleased(): Promise<void> {
+    if (!this.wanted || await this.run.reaches(() => this.#unreleased.size === 0)) return;
+    const { ledger } = this.run;
+    for (const payload of this.#unreleased.values()) {
+      ledger.fail(`${this.name} never got a PUBREL`, ledger.find(payload));
+    }
   }
 
   behave(behaviour: Behaviour): void {

@@ -17,7 +17,7 @@ import { willWithChecksum } from "../../checksums/session_checksums.ts";
 import { BrokenInvariant, reportDamage } from "../../errors/damage.ts";
 import { storedSessions } from "../reads/session_reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
-import { IN_BROADCAST_LOG, originText } from "../../../sessions/in_flight.ts";
+import { IN_BROADCAST_LOG, NEEDS_LOG_RECORD, originText } from "../../../sessions/in_flight.ts";
 import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
@@ -265,7 +265,7 @@ export class SessionWrites {
     run("UPDATE sessions SET away_since = ? WHERE away_since = 0", now);
     this.#refuseImpossible(log?.next);
     run(
-      `DELETE FROM session_inflight WHERE ${IN_BROADCAST_LOG} ` +
+      `DELETE FROM session_inflight WHERE ${NEEDS_LOG_RECORD} ` +
         "AND NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 " +
         "AND records.offset = session_inflight.offset) OR (share_group IS NULL AND offset < " +
         "(SELECT offset FROM positions WHERE channel = ?1 AND reader = 'mqtt:' || client))",

@@ -1,0 +1,127 @@
+/**
+ * A client holds the packet identifier of a QoS 2 message until PUBREL, and drops whatever else comes
+ * under it. So it needs that PUBREL also when the broker cannot send the message again.
+ */
+import assert from "node:assert/strict";
+import {
+  durable,
+  left,
+  nothingMore,
+  publishedTwice,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
+import { overBoth } from "../../support/house.ts";
+import { until } from "../../support/wait.ts";
+
+const CONFIG = { snapshots: true, channels: "state: {type: latest}" };
+
+/** Returns all that the broker sends without an answer. */
+async function unanswered(house, client) {
+  const packets = [];
+  for (let before = -1; before < packets.length;) {
+    before = packets.length;
+    for (let trip = 0; trip < 3; trip++) {
+      await house.settled();
+      await client.pingreq();
+      for (let packet; (packet = await client.next()).type !== "pingresp";) packets.push(packet);
+    }
+  }
+  return packets;
+}
+
+async function nothingAfterRestart(house) {
+  await house.restart();
+  using client = (await durable(house, "a")).client;
+  await nothingMore(client);
+}
+
+for (const filter of ["plain", "$share/g/plain"]) {
+  overBoth(`D8.52 evicted messages of ${filter} get their PUBREL after restarts`, {
+    ...CONFIG,
+    limits: "max_message_size: 32KiB\nsession_queue_bytes: 16MiB",
+    providerKeys: "max_bytes: 512KiB",
+  }, async (house) => {
+    const { client: first } = await durable(house, "a");
+    await subscribed(first, filter, 2);
+    await left(first);
+    await house.away("a");
+    using writer = await house.client({ clientId: "w" });
+    while (house.counters.deliveriesEvicted === 0) {
+      await publishedTwice(writer, "plain", "x".repeat(10_000));
+    }
+    using silent = (await durable(house, "a")).client;
+    const held = (await unanswered(house, silent)).map(({ packetId }) => packetId);
+
+    await house.restart();
+    await house.restart();
+    const { client: back } = await durable(house, "a");
+    const again = await unanswered(house, back);
+    assert.deepEqual(again.map(({ packetId }) => packetId), held);
+    assert.equal(again[0].type, "pubrel");
+    for (const { type, packetId } of again) {
+      if (type === "publish") {
+        await back.pubrec(packetId);
+        await back.expectPubrel(packetId);
+      }
+      await back.pubcomp(packetId);
+    }
+    await left(back);
+    await nothingAfterRestart(house);
+  });
+}
+
+async function storeSession(house) {
+  house.faults.clear();
+  await house.time.pass(1_000);
+  await until("the session to be stored", () => house.broker.sessions.unstored.size === 0);
+}
+
+for (
+  const [filter, topic, stored] of [
+    ["plain", "plain", "before"],
+    ["plain", "plain", "after"],
+    ["$share/g/plain", "plain", "before"],
+    ["$share/g/plain", "plain", "after"],
+    ["state/#", "state/a", "after"],
+  ]
+) {
+  const name = `D8.52 ${filter} from memory gets its PUBREL, with the session stored ${stored} it`;
+  overBoth(name, CONFIG, async (house) => {
+    house.faults.refuse("sessions.begin", "full");
+    using client = (await durable(house, "a", { level: 4 })).client;
+    await subscribed(client, filter, 2);
+    if (stored === "before") await storeSession(house);
+    using writer = await house.client({ clientId: "w" });
+    const publish = (payload) => {
+      if (topic === "plain") house.faults.refuse("release", "full", 1);
+      return publishedTwice(writer, topic, payload);
+    };
+    await publish("finished");
+    await taken(client, topic, "finished");
+    await nothingMore(client);
+    await publish("open");
+    const { packetId } = await client.expectPublish(topic, "open");
+    await storeSession(house);
+
+    await house.restart();
+    using back = (await durable(house, "a", { level: 4 })).client;
+    const releases = (await unanswered(house, back)).filter(({ type }) => type === "pubrel");
+    assert.deepEqual(releases.map((each) => each.packetId), [packetId]);
+  });
+}
+
+overBoth("D8.52 a resend that has become too large gets its PUBREL", CONFIG, async (house) => {
+  const { client: first } = await durable(house, "a");
+  await subscribed(first, "plain", 2);
+  using writer = await house.client({ clientId: "w" });
+  await publishedTwice(writer, "plain", "x".repeat(1_000));
+  const { packetId } = await first.expectPublish("plain");
+  await left(first);
+
+  const { client: small } = await durable(house, "a", { properties: { maximumPacketSize: 200 } });
+  await small.expectPubrel(packetId);
+  await small.pubcomp(packetId);
+  await left(small);
+  await nothingAfterRestart(house);
+});
