@@ -173,7 +173,7 @@ build: dependencies
 # The part of `test-built` that CI runs: the launcher, its cache, and a root that has only BusyBox.
 test-portable: dependencies peers
 	@SAGUIN_ROOTS=BusyBox $(EXECUTABLE) $(SIDE_BY_SIDE) \
-	  $(patsubst %,tests/packaging/built/%_test.ts,anywhere launcher runtime_cache)
+	  $(patsubst %,tests/packaging/built/%_test.ts,anywhere eviction launcher runtime_cache)
 
 # Starts the executable that `build` made for this machine, with no variable of the runtime set.
 smoke: dependencies

@@ -1,13 +1,12 @@
 #include "cache.h"
 #include "crc32.h"
+#include "directory.h"
+#include "eviction.h"
 #include "inflate.h"
+#include "room.h"
 #include "sha256.h"
 
-enum {
-  WRITABLE_BY_OTHERS = 0022,
-  READ_PIECE = 64 * 1024,
-  DIRECTORY_MODE = 0755,
-};
+enum { DIRECTORY_MODE = 0755 };
 
 /* ---------------------------------------------------------------------------------------- paths */
 
@@ -147,18 +146,20 @@ static bool sink_take(void *with, const uint8_t *bytes, size_t count) {
   return true;
 }
 
-static bool fails(struct text *why, const char *what, long error) {
-  add(why, what);
-  add_error(why, error);
+/* Errors of unpacking, in the form of the kernel's. */
+enum { OUT_OF_MEMORY = -12, NAME_TOO_LONG = -36, DAMAGED = -4096 };
+
+static bool fails(struct text *why, long error) {
+  if (error == DAMAGED) add(why, "this file is damaged: what is packed in it does not match its hash");
+  else add_error(why, error);
   return false;
 }
 
-static bool unpack_file(const struct package *package, const struct packed_file *packed,
-                        const char *path, struct text *why) {
+static long unpack_file(const struct package *package, const struct packed_file *packed, const char *path) {
   static struct sink sink;
   const int flags = OPEN_READ_WRITE | OPEN_CREATE | OPEN_EXCLUSIVE | OPEN_CLOSE_ON_EXEC;
   sink.file = sys_open(path, flags, packed->executable ? 0755 : 0644);
-  if (sink.file < 0) return fails(why, "", sink.file);
+  if (sink.file < 0) return sink.file;
   sink.bytes = 0, sink.error = 0;
   sha256_begin(&sink.hash);
   const enum inflated inflated =
@@ -167,34 +168,12 @@ static bool unpack_file(const struct package *package, const struct packed_file 
   sys_close(sink.file);
   uint8_t digest[DIGEST];
   sha256_end(&sink.hash, digest);
-  if (inflated == NOT_TAKEN) return fails(why, "", sink.error);
-  if (synced < 0) return fails(why, "", synced);
+  if (inflated == NOT_TAKEN) return sink.error;
+  if (synced < 0) return synced;
   if (inflated != INFLATED || sink.bytes != packed->bytes || !same_digest(digest, packed->sha256)) {
-    add(why, inflated == NO_MEMORY ? "out of memory"
-                                   : "this file is damaged: what is packed in it does not match its hash");
-    return false;
+    return inflated == NO_MEMORY ? OUT_OF_MEMORY : DAMAGED;
   }
-  return true;
-}
-
-/* Removes a directory of files; what cannot be removed stays, and is in the way of its next user. */
-static void remove_directory(const char *path) {
-  static uint8_t entries[READ_PIECE];
-  static struct text inside;
-  const long directory = sys_open(path, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
-  if (directory < 0) return;
-  long got;
-  while ((got = sys_list(directory, entries, sizeof entries)) > 0) {
-    /* struct linux_dirent64: u64 inode, u64 offset, u16 length of the entry, u8 type, name */
-    for (long at = 0; at < got; at += entries[at + 16] | entries[at + 17] << 8) {
-      const char *name = (const char *)entries + at + 19;
-      if (equal(name, ".") || equal(name, "..")) continue;
-      path_to(&inside, path, "", name, length(name));
-      if (!inside.cut) sys_remove(inside.bytes, false);
-    }
-  }
-  sys_close(directory);
-  sys_remove(path, true);
+  return 0;
 }
 
 static long sync_directory(const char *path) {
@@ -206,34 +185,29 @@ static long sync_directory(const char *path) {
 }
 
 /* Unpacks one directory beside its place and moves it there whole. The lock is held. */
-static bool unpack_directory(const struct package *package, const char *base, uint32_t first,
-                             struct text *why) {
+static long unpack_directory(const struct package *package, const char *base, uint32_t first) {
   static struct text beside, place, inside;
   const struct packed_file *opening = &package->list[first];
   path_to(&beside, base, ".unpacking-", opening->path, opening->directory);
   path_to(&place, base, "", opening->path, opening->directory);
-  if (beside.cut || place.cut) return fails(why, "", -36);
+  if (beside.cut || place.cut) return NAME_TOO_LONG;
   remove_directory(beside.bytes);
   long result = sys_make_directory(beside.bytes, DIRECTORY_MODE);
-  if (result < 0) return fails(why, "", result);
-  for (uint32_t i = first; i < package->files; i++) {
+  if (result < 0) return result;
+  for (uint32_t i = first; result >= 0 && i < package->files; i++) {
     const struct packed_file *file = &package->list[i];
     if (!in_directory(file, opening)) continue;
     path_to(&inside, beside.bytes, "", file->path + file->directory + 1,
             length(file->path) - file->directory - 1);
-    if (inside.cut || !unpack_file(package, file, inside.bytes, why)) {
-      remove_directory(beside.bytes);
-      return inside.cut ? fails(why, "", -36) : false;
-    }
+    result = inside.cut ? NAME_TOO_LONG : unpack_file(package, file, inside.bytes);
   }
-  result = sync_directory(beside.bytes);
+  if (result >= 0) result = sync_directory(beside.bytes);
   /* What is there under that name is not what belongs there: see cache_holds. */
   if (result >= 0) remove_directory(place.bytes);
   if (result >= 0) result = sys_rename(beside.bytes, place.bytes);
   if (result >= 0) result = sync_directory(base);
-  if (result >= 0) return true;
-  remove_directory(beside.bytes);
-  return fails(why, "", result);
+  if (result < 0) remove_directory(beside.bytes);
+  return result;
 }
 
 /* Makes a directory and those above it; one that is there already is as good. */
@@ -254,35 +228,56 @@ static long make_directories(const char *path, int mode) {
   return result == EXISTS ? 0 : result;
 }
 
+static bool directory_fits(const struct package *package, const char *base, uint32_t first) {
+  long bytes = 0, files = 1;
+  for (uint32_t i = first; i < package->files; i++) {
+    if (in_directory(&package->list[i], &package->list[first])) bytes += (long)package->list[i].bytes, files++;
+  }
+  return !room_is_short(base, bytes, files);
+}
+
 static bool fill_locked(const struct package *package, const char *base, struct text *why) {
   for (uint32_t i = 0; i < package->files; i++) {
     if (!opens_directory(package, i) || directory_holds(package, base, i)) continue;
-    if (!unpack_directory(package, base, i, why)) return false;
+    /* Asking first spares the disk from running full. A quota shows only in the attempt. */
+    if (!directory_fits(package, base, i)) evict_other_versions(package, base);
+    long result = unpack_directory(package, base, i);
+    if (room_ran_out(result) && evict_other_versions(package, base)) result = unpack_directory(package, base, i);
+    if (result < 0) return fails(why, result);
   }
   return true;
 }
 
-long cache_lock(const char *directory) {
+long cache_lock(const char *directory, bool wait) {
   const long lock = sys_open(below(directory, ".lock"), OPEN_READ_WRITE | OPEN_CREATE | OPEN_CLOSE_ON_EXEC, 0600);
   if (lock < 0) return lock;
   long locked;
-  do locked = sys_lock(lock);
+  do locked = sys_lock(lock, wait);
   while (locked == INTERRUPTED);
   if (locked < 0) sys_close(lock);
   return locked < 0 ? locked : lock;
 }
 
+void cache_make_room(const struct package *package, const char *base, bool wait) {
+  struct text ignored = {.used = 0};
+  if (!trusted(base, &ignored)) return;
+  const long lock = cache_lock(base, wait);
+  /* If there is no room even for the lock's file, nobody holds it. */
+  if (lock >= 0 || room_ran_out(lock)) evict_other_versions(package, base);
+  if (lock >= 0) sys_close(lock);
+}
+
 bool cache_fill(const struct package *package, const char *base, int mode, struct text *why) {
   const long made = make_directories(base, mode);
-  if (made < 0) return fails(why, "", made);
+  if (made < 0) return fails(why, made);
   if (!trusted(base, why)) return false;
   const long flags = sys_file_system_flags(base);
   if (flags >= 0 && (flags & MOUNTED_NOEXEC) != 0) {
     add(why, "is mounted noexec");
     return false;
   }
-  const long lock = cache_lock(base);
-  if (lock < 0) return fails(why, "", lock);
+  const long lock = cache_lock(base, true);
+  if (lock < 0) return fails(why, lock);
   const bool filled = fill_locked(package, base, why);
   sys_close(lock);
   return filled;

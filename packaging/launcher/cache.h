@@ -15,8 +15,12 @@ bool cache_holds(const struct package *package, const char *base);
  * Unpacks what is missing in `base`, which is made when it is not there, with `mode`. Nothing is visible
  * under its name before it is complete, compared with its hash and on the disk; of several processes one
  * unpacks and the others wait for it. False when it cannot be done: `why` then says so.
+ * Other versions are deleted if there is no room beside them.
  */
 bool cache_fill(const struct package *package, const char *base, int mode, struct text *why);
 
-/* Waits until no other start writes in `directory`. Returns a file to close afterwards, or an error. */
-long cache_lock(const char *directory);
+/* Deletes other versions from `base`. Without `wait`, it does nothing while another start writes there. */
+void cache_make_room(const struct package *package, const char *base, bool wait);
+
+/* Keeps other starts from writing in `directory`. Returns a file to close afterwards, or an error. */
+long cache_lock(const char *directory, bool wait);

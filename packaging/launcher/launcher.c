@@ -153,16 +153,6 @@ static const char *compiled_code(const char *base, char *const environment[]) {
   return service != NULL && *service == '/' ? service : base;
 }
 
-/* Each version has its own, so that none discards what another has made. */
-static const char *runtime_cache(const struct runtime *runtime, char *const environment[]) {
-  const struct package *package = runtime->package;
-  const char *parent = below(compiled_code(runtime->base, environment), "compiled");
-  const char *directory = below(parent, packed_directory(&package->list[package->files - 1]));
-  sys_make_directory(parent, SHARED_MODE);
-  sys_make_directory(directory, SHARED_MODE);
-  return directory;
-}
-
 /* The first variable is DENO_DIR. */
 static char **runtime_environment(const struct package *package, const char *cache,
                                   char *const environment[]) {
@@ -239,9 +229,12 @@ _Noreturn void begin(long *stack) {
     package.with_libraries = true;
     runtime.base = unpacked(&package, environment);
   }
-  const char *cache = runtime_cache(&runtime, environment);
-  runtime.environment = runtime_environment(&package, cache, environment);
+  const char *cache = compiled_code(runtime.base, environment);
+  runtime.environment = runtime_environment(&package, analysis_directory(&package, cache), environment);
+  /* Whoever may use the unpacked files must be able to read their analysis. */
+  const long mask = sys_umask(FILE_MASK);
   /* No directory can be made below /dev/null, so the runtime then works without a cache. */
   if (!analysis_prepare(&runtime, cache)) runtime.environment[0] = "DENO_DIR=/dev/null/compiled";
+  sys_umask((int)mask);
   execute(&runtime, stack[0] > 0 ? given + 1 : given);
 }

@@ -69,8 +69,31 @@ release() {
   locked=
 }
 
+room_is_short() { # BASE MEBIBYTES
+  free=$(df -Pk -- "$1" 2>/dev/null | sed -n 's/.* \([0-9][0-9]*\)  *[0-9][0-9]*% .*/\1/p')
+  [ -n "$free" ] && [ "$free" -lt $(($2 * 1024)) ]
+}
+
+# Deletes this user's directories of other versions, unless a process names them. The lock is held.
+evict_other_versions() { # BASE
+  for other in "$1"/program-* "$1"/runtime-* "$1"/compiled/program-*; do
+    name=${other##*/}
+    hash=${name#*-}
+    case $hash in *[!0123456789abcdef]*) continue ;; esac
+    case $other in "$1"/compiled/*) intact "$1/compiled" || continue ;; esac
+    if [ ${#hash} != 16 ] || ! intact "$other" || [ -d "$1/compiled/$name/.locked" ]; then continue; fi
+    [ -z "$(find "$other" ! -user "$user" -o -path "*/$name/*/*" 2>&1)" ] || continue
+    commands=$(ps -A -ww -o args= 2>/dev/null) || return 0
+    case "$directories $commands" in *"$name"*) continue ;; esac
+    # This launcher would run half a directory, so it goes out of sight first. A mount point cannot.
+    unpacking=$1/.unpacking
+    { rm -rf -- "$unpacking" && mv -- "$other" "$unpacking" && rm -rf -- "$unpacking"; } 2>/dev/null || continue
+  done
+}
+
 # Unpacks beside its place and moves whole directories there: nothing is visible before it is complete.
 unpack() { # BASE
+  if room_is_short "$1" $((@MEBIBYTES@ + 16)); then evict_other_versions "$1"; fi
   unpacking=$1/.unpacking
   rm -rf -- "$unpacking"
   (umask 022 && mkdir -- "$unpacking" && tail -c +"$offset" <"$self" | gzip -dc | tar -xf - -C "$unpacking") \
@@ -144,10 +167,17 @@ analyse() {
     printf '%s\n' "saguin: could not fill its cache in $DENO_DIR, so this start takes more time and memory" >&2
   analysing=
 }
+# On a full or read-only disk, a lock would be awaited in vain.
+can_write() { (umask 022 && mkdir -p -- "$1/.$$" && rmdir -- "$1/.$$") 2>/dev/null; }
 if ! matches_checksum; then
-  # On a full or read-only disk, the lock would be awaited in vain.
-  if (umask 022 && mkdir -p -- "$DENO_DIR/.$$" && rmdir -- "$DENO_DIR/.$$") 2>/dev/null && lock "$DENO_DIR"; then
-    if ! matches_checksum && discard; then analyse; fi
+  if room_is_short "$base" 16 && can_write "$base" && lock "$base"; then
+    evict_other_versions "$base"
+    release
+  fi
+  if can_write "$DENO_DIR" && lock "$DENO_DIR" && { matches_checksum || discard; }; then
+    matches_checksum || analyse
+  else
+    printf '%s\n' "saguin: did not fill its cache in $DENO_DIR (it cannot write there), so this start may take more time and memory" >&2
   fi
   matches_checksum || [ -z "$(find "$analysis" -size +4096c 2>/dev/null)" ] || discard || DENO_DIR=/dev/null/compiled
   release

@@ -73,8 +73,8 @@ static bool read_index(struct package *package, struct reader *from) {
   return !from->failed && package->arguments > 0;
 }
 
-bool package_read(struct package *package, long file) {
-  static uint8_t index[LONGEST_INDEX];
+/* Reads the index, and sets `rest` to its bytes. Every release has the same footer. */
+static bool load_index(long file, uint8_t index[LONGEST_INDEX], struct reader *rest) {
   uint8_t footer[FOOTER];
   const long size = sys_file_size(file);
   if (size < FOOTER || !read_whole(file, footer, FOOTER, (uint64_t)size - FOOTER)) return false;
@@ -96,9 +96,25 @@ bool package_read(struct package *package, long file) {
   for (int i = 0; i < DIGEST; i++) {
     if (digest[i] != footer[20 + i]) return false;
   }
+  *rest = (struct reader){index, index + bytes, false};
+  return true;
+}
+
+bool package_read(struct package *package, long file) {
+  static uint8_t index[LONGEST_INDEX];
+  struct reader rest;
   package->file = file;
-  struct reader rest = {index, index + bytes, false};
-  return read_index(package, &rest);
+  return load_index(file, index, &rest) && read_index(package, &rest);
+}
+
+bool package_names(long file, const char *name) {
+  static uint8_t index[LONGEST_INDEX];
+  struct reader rest;
+  if (!load_index(file, index, &rest)) return false;
+  for (const size_t bytes = length(name); (size_t)(rest.end - rest.at) >= bytes; rest.at++) {
+    if (begins((const char *)rest.at, name)) return true;
+  }
+  return false;
 }
 
 uint64_t package_bytes(const struct package *package) {

@@ -41,6 +41,8 @@ struct package {
 
 /* False when the file is not what was built. */
 bool package_read(struct package *package, long file);
+/* Whether an open file is a package of any release, with `name` in its index. */
+bool package_names(long file, const char *name);
 /* What it takes when unpacked. */
 uint64_t package_bytes(const struct package *package);
 /* The loader of the packed C library, or NULL if the build had none. */

@@ -1,4 +1,5 @@
 #include "system.h"
+#include <asm/fcntl.h>
 #include <asm/resource.h>
 #include <asm/unistd.h>
 
@@ -47,7 +48,6 @@ enum {
   HERE = -100,          /* AT_FDCWD */
   LINK_ITSELF = 0x100,  /* AT_SYMLINK_NOFOLLOW */
   REMOVE_DIRECTORY = 0x200,
-  LOCK_EXCLUSIVE = 2,
   WRITABLE = 2, /* W_OK */
   READ_AND_WRITE = 3,
   PRIVATE_ANONYMOUS = 0x22,
@@ -77,7 +77,29 @@ long sys_write(long file, const void *from, size_t bytes) {
 }
 
 long sys_sync(long file) { return call(__NR_fsync, file, 0, 0, 0, 0, 0); }
-long sys_lock(long file) { return call(__NR_flock, file, LOCK_EXCLUSIVE, 0, 0, 0, 0); }
+long sys_lock(long file, bool wait) { return call(__NR_flock, file, LOCK_EX | (wait ? 0 : LOCK_NB), 0, 0, 0, 0); }
+
+bool sys_is_locked(const char *path) {
+  const long file = sys_open(path, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
+  if (file < 0) return false;
+  struct flock lock = {.l_type = F_WRLCK};
+  const long result = call(__NR_fcntl, file, F_GETLK, (long)&lock, 0, 0, 0);
+  sys_close(file);
+  return result == 0 && lock.l_type != F_UNLCK;
+}
+
+long sys_open_unnamed(const char *directory) { return sys_open(directory, O_TMPFILE | OPEN_READ_WRITE, 0600); }
+
+long sys_allocate(long file, long bytes) {
+  /* Beyond this limit, the kernel would end the process with a signal. */
+  struct { uint64_t soft, hard; } limit = {0, 0};
+  call(__NR_prlimit64, 0, RLIMIT_FSIZE, 0, (long)&limit, 0, 0);
+  return (uint64_t)bytes > limit.soft ? TOO_LARGE : call(__NR_fallocate, file, 0, 0, bytes, 0, 0);
+}
+
+long sys_read_link(const char *path, char *into, size_t bytes) {
+  return at(__NR_readlinkat, path, (long)into, (long)bytes, 0);
+}
 
 long sys_stat(const char *path, struct stat *into) {
   return at(__NR_newfstatat, path, (long)into, 0, 0);
@@ -101,6 +123,13 @@ long sys_free_bytes(const char *path) {
   long words[32];
   const long result = call(__NR_statfs, (long)path, (long)words, 0, 0, 0, 0);
   return result < 0 || words[2] == 0 ? -1 : words[1] * words[4];
+}
+
+/* The sixth word counts all inodes, and the seventh the free ones. */
+long sys_free_files(const char *path) {
+  long words[32];
+  const long result = call(__NR_statfs, (long)path, (long)words, 0, 0, 0, 0);
+  return result < 0 || words[5] == 0 ? -1 : words[6];
 }
 
 long sys_list(long directory, void *into, size_t bytes) {

@@ -17,12 +17,17 @@ long sys_read(long file, void *into, size_t bytes);
 long sys_read_at(long file, void *into, size_t bytes, uint64_t offset);
 long sys_write(long file, const void *from, size_t bytes);
 long sys_sync(long file);
-long sys_lock(long file);
+long sys_lock(long file, bool wait);
+bool sys_is_locked(const char *path); /* as SQLite locks, which `sys_lock` does not */
+long sys_open_unnamed(const char *directory);
+long sys_allocate(long file, long bytes);
+long sys_read_link(const char *path, char *into, size_t bytes);
 long sys_stat(const char *path, struct stat *into);
 long sys_stat_link(const char *path, struct stat *into); /* of the link itself, where it is one */
 long sys_file_size(long file);
 long sys_file_system_flags(const char *path);
 long sys_free_bytes(const char *path); /* 0 on a full file system, and negative when it is not known */
+long sys_free_files(const char *path); /* the same for inodes */
 long sys_list(long directory, void *into, size_t bytes);
 long sys_make_directory(const char *path, int mode);
 long sys_rename(const char *from, const char *to);
@@ -55,13 +60,18 @@ enum {
   KIND = 0170000,      /* of st_mode: S_IFMT, S_IFREG, S_IFDIR */
   REGULAR = 0100000,
   DIRECTORY = 0040000,
+  WRITABLE_BY_OTHERS = 0022,
   MOUNTED_NOEXEC = 8, /* ST_NOEXEC of statfs(2) */
   INTERRUPT = 2, /* SIGINT, SIGTERM, SIGCHLD */
   TERMINATE = 15,
   CHILD_ENDED = 17,
   INTERRUPTED = -4,
   NOT_FOUND = -2,
+  BUSY = -16,
   EXISTS = -17,
+  TOO_LARGE = -27,
+  NO_SPACE = -28,
+  OVER_QUOTA = -122,
 };
 
 size_t length(const char *text);

@@ -1,170 +1,20 @@
-/**
- * The launchers of the single file, in front of a runtime that is a shell script: it prints what it was
- * called with. The C launcher is the one of this machine.
- */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { fileURLToPath } from "node:url";
-import { deflateRawSync } from "node:zlib";
-import { compileLauncher, shellLauncher } from "../../../packaging/launchers.ts";
-import type { Program } from "../../../packaging/program.ts";
-import { type Runtime, shellFile, singleFile } from "../../../packaging/single_file.ts";
-import { hostTarget } from "../../../packaging/targets.ts";
-import { temporaryPlace } from "../../support/broker_process.ts";
 import { until } from "../../support/wait.ts";
-
-const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
-/** Somebody who owns nothing. */
-const NOBODY = 65534;
-const MIB = 1024 * 1024;
-
-/**
- * Ends with a status of its own, so that it is seen to be handed on. When it is asked to fill its cache,
- * it notes its process id, writes two pages, and then runs the command in FILLING.
- */
-const RUNTIME = `#!/bin/sh
-if [ "$1" = cache ]; then
-  head -c 8192 /dev/zero >"$DENO_DIR/dep_analysis_cache_v2"
-  echo $$ >>"$DENO_DIR/../fills"
-  exec \${FILLING:-true}
-fi
-echo "at $0"
-for argument in "$@"; do echo "argument $argument"; done
-env | sed 's/^/variable /'
-exit 7
-`;
-
-interface Outcome {
-  readonly code: number;
-  readonly lines: readonly string[];
-  readonly stderr: string;
-}
-
-interface Start {
-  readonly args?: readonly string[];
-  readonly env?: Record<string, string>;
-  readonly uid?: number;
-  readonly file?: string;
-}
-
-/** A single file in a directory of its own, and starts of it. */
-class LauncherRig implements Disposable {
-  readonly directory = temporaryPlace().directory;
-  readonly file = `${this.directory}/saguin`;
-
-  constructor(readonly bytes: Uint8Array) {
-    // Everybody may come through, and only its owner writes.
-    Deno.chmodSync(this.directory, 0o755);
-    Deno.writeFileSync(this.file, bytes);
-    Deno.chmodSync(this.file, 0o755);
-  }
-
-  path(name: string): string {
-    return `${this.directory}/${name}`;
-  }
-
-  /** A directory below the rig's. */
-  make(name: string, mode = 0o755, uid?: number): string {
-    const path = this.path(name);
-    Deno.mkdirSync(path);
-    Deno.chmodSync(path, mode);
-    if (uid !== undefined) Deno.chownSync(path, uid, uid);
-    return path;
-  }
-
-  /** The environment is what is given, and PATH for the script. */
-  async start({ args = [], env = {}, uid, file = this.file }: Start = {}): Promise<Outcome> {
-    const { code, stdout, stderr } = await new Deno.Command(file, {
-      args: [...args],
-      env: { PATH: "/usr/bin:/bin", ...env },
-      clearEnv: true,
-      cwd: "/",
-      ...(uid !== undefined && { uid, gid: uid }),
-      stdin: "null",
-      stdout: "piped",
-      stderr: "piped",
-    }).output();
-    const decoder = new TextDecoder();
-    const lines = decoder.decode(stdout).split("\n").filter((line) => line !== "");
-    return { code, lines, stderr: decoder.decode(stderr) };
-  }
-
-  [Symbol.dispose](): void {
-    Deno.removeSync(this.directory, { recursive: true });
-  }
-}
-
-function runtime(text: string): Runtime {
-  const bytes = new TextEncoder().encode(text);
-  return { bytes, packed: deflateRawSync(bytes) };
-}
-
-/** A program of a few files, `main.js` the first to be run. */
-function program(files: Readonly<Record<string, string>>): Program & Disposable {
-  const { directory } = temporaryPlace();
-  for (const [name, text] of Object.entries(files)) {
-    Deno.writeTextFileSync(`${directory}/${name}`, text);
-  }
-  return {
-    directory,
-    files: Object.keys(files).sort(),
-    [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }),
-  };
-}
-
-const target = hostTarget();
-if (target === undefined || target.os !== "linux") {
-  throw new Error("these tests are of Linux: build and run them there");
-}
-const work = temporaryPlace().directory;
-const compiled = await compileLauncher(ROOT.replace(/\/$/, ""), work, target);
-Deno.removeSync(work, { recursive: true });
-const script = shellLauncher(ROOT.replace(/\/$/, ""));
-
-const PERMISSIONS = ["--allow-net", "--allow-read"];
-const FILES = { "main.js": "// begins here\n", "chunk-A.js": "x".repeat(300_000) };
-
-const LAUNCHERS = [
-  {
-    name: "C",
-    make: (of: Runtime, what: Program) => singleFile(compiled, of, what, PERMISSIONS),
-  },
-  {
-    name: "shell",
-    make: (of: Runtime, what: Program) => shellFile(script, of, what, PERMISSIONS),
-  },
-] as const;
-
-function rig(
-  launcher: (typeof LAUNCHERS)[number],
-  files: Readonly<Record<string, string>> = FILES,
-  text = RUNTIME,
-): LauncherRig {
-  using made = program(files);
-  return new LauncherRig(launcher.make(runtime(text), made));
-}
-
-function valuesOf(outcome: Outcome, kind: string): string[] {
-  return outcome.lines.filter((line) => line.startsWith(`${kind} `))
-    .map((line) => line.slice(kind.length + 1));
-}
-
-/** Names in a directory that are not hidden and not what the runtime keeps for itself. */
-function unpackedIn(directory: string): string[] {
-  return [...Deno.readDirSync(directory)].map(({ name }) => name)
-    .filter((name) => name !== ".lock" && name !== "compiled").sort();
-}
-
-/** The directory of the runtime's caches, for the one version in `cache`. */
-function compiledIn(cache: string): string {
-  return `${cache}/compiled/${unpackedIn(cache)[0]}`;
-}
-
-/** The processes that were asked to fill the cache. */
-function fillsOf(cache: string): string[] {
-  const path = `${cache}/compiled/fills`;
-  return existsSync(path) ? Deno.readTextFileSync(path).match(/\d+/g) ?? [] : [];
-}
+import {
+  compiled,
+  compiledIn,
+  FILES,
+  fillsOf,
+  LAUNCHERS,
+  MIB,
+  NOBODY,
+  PERMISSIONS,
+  rig,
+  RUNTIME,
+  unpackedIn,
+  valuesOf,
+} from "./support/launcher_rig.ts";
 
 /** Starts a command, and returns while the runtime is filling its cache without end. */
 async function filling(cache: string, ...[command, ...args]: string[]) {
@@ -244,6 +94,10 @@ for (const launcher of LAUNCHERS) {
     assert.ok((await variables()).includes(`DENO_DIR=${directory}`));
     Deno.writeFileSync(`${directory}/dep_analysis_cache_v2`, new Uint8Array(8192).fill(1));
     assert.ok((await variables()).includes("DENO_DIR=/dev/null/compiled"));
+    assert.match(
+      (await file.start({ env, uid: NOBODY })).stderr,
+      /^saguin: did not fill its cache/,
+    );
   });
 
   test("says that it could not fill the cache, and starts without what is there", async () => {
@@ -429,6 +283,7 @@ Deno.test("C launcher: after three failures it tries to fill the cache once an h
   const env = { SAGUIN_CACHE: cache, FILLING: "false" };
   for (let n = 0; n < 5; n++) assert.equal((await file.start({ env })).code, 7);
   assert.equal(fillsOf(cache).length, 3);
+  assert.match((await file.start({ env })).stderr, /did not fill .* once an hour/);
   // A board's clock may also have gone back.
   for (const hours of [-2, 2]) {
     const then = new Date(Date.now() + hours * 3_600_000);
@@ -451,6 +306,16 @@ Deno.test("C launcher: does not try to fill a cache on a nearly full disk", asyn
     ],
     env: { SAGUIN_CACHE: file.make("cache"), FILLING: "false" },
   });
+  assert.equal(code, 7);
+  assert.match(stderr, /^saguin: did not fill its cache in .* \(it needs room for 8 MiB.*\n$/);
+});
+
+Deno.test("C launcher: other users can use a cache that root filled with a strict umask", async () => {
+  using file = rig(C, FILES, RUNTIME.replace("exit 7", "umask; exit 7"));
+  const env = { SAGUIN_CACHE: file.path("cache") };
+  const first = await file.start({ file: "sh", args: ["-c", 'umask 077; "$0"', file.file], env });
+  assert.equal(first.lines.at(-1), "0077");
+  const { code, stderr } = await file.start({ env, uid: NOBODY });
   assert.deepEqual([code, stderr], [7, ""]);
 });
 

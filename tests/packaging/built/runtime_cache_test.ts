@@ -77,6 +77,12 @@ Deno.test("the portable file keeps the runtime's caches while they are sound", {
     assert.deepEqual(analyses(), filled);
   });
 
+  await t.step("the manual's 120 MB leave room for the C library and a fill", async () => {
+    const [C_LIBRARY, FILL] = [3.5e6, 8 * 2 ** 20];
+    const used = parseInt(await output("du", ["-sB1", "--exclude=compiled", cache]));
+    assert.ok(used + C_LIBRARY + FILL < 120e6, `${used} bytes are unpacked`);
+  });
+
   await t.step("a version of twice the size runs in turn, and both keep theirs", async () => {
     const other = await twiceAsLarge(`${cache}/${program}`, work);
     await version(other);
