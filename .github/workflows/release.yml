@@ -12,8 +12,22 @@ permissions:
   contents: read
 
 jobs:
+  # A release that was published in the browser may be immutable, and hours of tests would be in vain.
+  attachable:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: packaging/refuse_immutable.sh "$GITHUB_REF_NAME"
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+
   # No kind of executable would mend what this finds, so it ends the run.
   check:
+    needs: attachable
     uses: ./.github/workflows/debian.yml
     with:
       command: make release-check check TAG="$GITHUB_REF_NAME"
@@ -74,6 +88,7 @@ jobs:
           GH_REPO: ${{ github.repository }}
         run: |
           tag=$GITHUB_REF_NAME
+          packaging/refuse_immutable.sh "$tag"
           files=(dist/saguin-*.tar.gz dist/saguin_*.deb dist/checksums.txt)
           # A second run replaces the notes between these marks, and keeps what a person wrote.
           begin='<!-- begin of generated notes -->'
@@ -85,6 +100,7 @@ jobs:
             *) kind=--latest ;;
             esac
             echo "$notes" >body.md
+            # This fills a draft and publishes it last, as an immutable release requires.
             gh release create "$tag" "$kind" --verify-tag --title "$tag" --notes-file body.md "${files[@]}"
             exit
           fi

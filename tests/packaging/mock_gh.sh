@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Stands in for `gh release`, and refuses what it refuses. The release is the folder $RELEASE.
+# With IMMUTABLE set, a published release takes no further files.
 set -eu
 refuse() { echo "$1" >&2; exit 1; }
 
@@ -11,6 +12,9 @@ if [ "$verb" = create ]; then
   mkdir -p "$RELEASE/assets"
 fi
 [ -d "$RELEASE" ] || refuse "release not found"
+immutable=false
+if [ -n "${IMMUTABLE:-}" ] && [ ! -e "$RELEASE/draft" ]; then immutable=true; fi
+[ "$verb $immutable" != "upload true" ] || refuse "HTTP 422: Cannot upload assets to an immutable release"
 
 clobber=
 while [ $# -gt 0 ]; do
@@ -18,6 +22,7 @@ while [ $# -gt 0 ]; do
   "view --json")
     case "$*" in
     "--json body --jq .body") exec cat "$RELEASE/body" ;;
+    "--json isImmutable --jq .isImmutable") exec echo $immutable ;;
     "--json assets --jq .assets[].name") exec ls "$RELEASE/assets" ;;
     *) refuse "unknown query: $*" ;;
     esac ;;

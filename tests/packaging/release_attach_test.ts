@@ -40,8 +40,12 @@ class GitHub implements Disposable {
     }
   }
 
-  /** Runs the job on a new machine. A kind that failed has left its artifact too. */
   attach(passed: string[], variables = {}): void {
+    this.run("attach", passed, variables);
+  }
+
+  /** Runs the job on a new machine. A kind that failed has left its artifact too. */
+  run(job: string, passed: string[], variables = {}): void {
     const workspace = Deno.makeTempDirSync({ dir: this.folder });
     const PATH = `${this.folder}:${Deno.env.get("PATH")}`;
     const env = { PATH, RELEASE: this.release, GITHUB_REF_NAME: "v1.2.3", ...variables };
@@ -50,7 +54,7 @@ class GitHub implements Disposable {
     const needs = Object.fromEntries(
       BOTH.map((kind) => [kind, { result: passed.includes(kind) ? "success" : "failure" }]),
     );
-    for (const step of jobs.attach.steps) {
+    for (const step of jobs[job].steps) {
       if (!new Function("needs", `return ${step.if ?? true}`)(needs)) continue;
       if (step.run !== undefined) bash(step.run, workspace);
       else if (step.uses.startsWith("actions/checkout")) {
@@ -144,6 +148,22 @@ Deno.test("a draft is published only when its downloads are there", () => {
   }
   github.attach(BOTH);
   assert.ok(!existsSync(`${github.release}/draft`));
+});
+
+Deno.test("an immutable release is filled from a tag or a draft, and refused at once when published", () => {
+  const immutable = { IMMUTABLE: "yes" };
+  for (const hasDraft of [false, true]) {
+    using github = new GitHub();
+    if (hasDraft) github.writeInBrowser({ body: "Mine.", draft: "" });
+    github.run("attachable", [], immutable);
+    github.attach(BOTH, immutable);
+    assert.deepEqual(github.checkedDownloads(), { ...usual("compiled"), ...PORTABLE });
+    for (const job of ["attachable", "attach"]) {
+      assert.throws(() => github.run(job, BOTH, immutable), /v1.2.3 is published and immutable/);
+    }
+    github.run("attachable", []);
+    assert.throws(() => github.run("attachable", [], { FAILING: "view" }), /HTTP 502/);
+  }
 });
 
 Deno.test("nothing is published if a file has changed, or the C library's source is missing", () => {

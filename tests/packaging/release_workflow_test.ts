@@ -35,7 +35,7 @@ function plan(command: string): Promise<string> {
   });
 }
 
-const BUILDING = ["check", "compiled", "portable"];
+const BUILDING = ["attachable", "check", "compiled", "portable"];
 
 Deno.test("a tag builds both kinds, and attaches files if either passes", () => {
   assert.deepEqual(jobsRun({}), [...BUILDING, "attach"]);
@@ -48,7 +48,8 @@ Deno.test("a tag builds both kinds, and attaches files if either passes", () => 
 });
 
 Deno.test("a tag that is refused or cancelled attaches nothing", () => {
-  assert.deepEqual(jobsRun({ check: "failure" }), ["check"]);
+  assert.deepEqual(jobsRun({ check: "failure" }), ["attachable", "check"]);
+  assert.deepEqual(jobsRun({ attachable: "failure" }), ["attachable"]);
   assert.deepEqual(jobsRun({ compiled: "cancelled" }, true), BUILDING);
   assert.deepEqual(jobsRun({}, true), BUILDING);
 });
