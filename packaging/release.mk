@@ -4,10 +4,11 @@
 #   make headline        measures the figures of the README
 #   make test-release    the tests that CI leaves to a release
 #   make release         builds every download, and tests those files
+#   make test-weekly     the tests of every earlier release
 
 .PHONY: deb npm test-built small-debian test-packages test-alone test-arm64 release-check release \
-	test-release release-files built-and-benches test-stand-in compat-distinct test-unreleased \
-	tagged-release headline test-systemd
+	test-release release-files built-and-benches test-stand-in test-today compat-tag test-weekly \
+	tagged-release headline test-systemd power-cuts-beside
 
 deb: TARGETS := $(LINUX)
 deb: build
@@ -80,17 +81,24 @@ release-check: dependencies
 	  "$(TAG)" .packaging/notes.md
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
-# The last release's tests run whole, so neither today's nor older ones repeat them.
 release: BUILD_FLAGS := --release
 release: bin/saguin release-peers deb npm
-	@$(MAKE) --no-print-directory ci STAGES='built-and-benches power-cuts test-unreleased compat-distinct'
+	@$(MAKE) --no-print-directory ci STAGES='built-and-benches test-today compat-tag'
 	cd dist && sha256sum --check checksums.txt
 
-compat-distinct:
-	@$(MAKE) --no-print-directory compat ARGS='--distinct tests/' $(EXECUTABLE)
+# These also open the stored files of every release.
+test-today: bin/saguin release-peers
+	@$(EXECUTABLE) $(SIDE_BY_SIDE) $(WITH_EXECUTABLE)
 
-test-unreleased: bin/saguin release-peers
-	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
+# Every release's examples, and the last release's tests that `test-today` does not repeat.
+compat-tag:
+	@$(MAKE) --no-print-directory compat ARGS='--tag tests/' $(EXECUTABLE)
+
+# The tests of every release against a new executable. Equal tests run once.
+test-weekly: TARGETS := $(HOST)
+test-weekly: bin/saguin release-peers build
+	packaging/tools.sh test
+	@$(MAKE) --no-print-directory compat ARGS='--distinct tests/' $(EXECUTABLE)
 
 # What the workflow of a tag runs for each kind: make tagged-release TAG=v1.2.3 KIND=compiled
 tagged-release: release-check
@@ -100,8 +108,12 @@ tagged-release: release-check
 # What CI leaves out, except for most of the older releases' tests. `test-stand-in` has `release-files`.
 test-release:
 	@$(MAKE) --no-print-directory ci CHANGED=--changed \
-	  STAGES='small-debian power-cuts built-and-benches compat-executable test-stand-in'
+	  STAGES='small-debian built-and-benches compat-executable test-stand-in'
 
-# Each part mostly uses one core, so the parts run side by side.
+# Each part mostly uses one core or waits, so the parts run side by side, each on its own ports.
 built-and-benches:
-	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built DOWNLOADS=
+	SAGUIN_PORTS=23000-29000 $(MAKE) --jobs=3 --output-sync=recurse \
+	  bench-smoke test-built power-cuts-beside DOWNLOADS=
+
+power-cuts-beside: small-debian
+	SAGUIN_PORTS=29000-32000 SAGUIN_LANES=1 $(MAKE) --no-print-directory power-cuts

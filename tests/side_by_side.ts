@@ -1,22 +1,15 @@
 /**
  * Runs the named test files and folders side by side (see `support/lanes.ts`).
  *
- *     deno run --allow-all tests/side_by_side.ts test [--flag[=value] of deno test]... [--unreleased] PATH...
- *
- * `--unreleased` leaves out the files whose tests `make compat` runs too.
+ *     deno run --allow-all tests/side_by_side.ts test [--flag[=value] of deno test]... PATH...
  */
 import { inBatches } from "./support/batches.ts";
 import { runSideBySide } from "./support/lanes.ts";
 import { testFiles } from "./support/test_files.ts";
 
-const UNRELEASED = "--unreleased";
-
-const [subcommand, ...words] = Deno.args.filter((word) => word !== UNRELEASED);
+const [subcommand, ...words] = Deno.args;
 const command = [subcommand, ...words.filter((word) => word.startsWith("-"))];
-const named = testFiles(words.filter((word) => !word.startsWith("-")));
-const paths = Deno.args.includes(UNRELEASED)
-  ? (await import("./compat/selection.ts")).withoutReleased(named)
-  : named;
+const paths = testFiles(words.filter((word) => !word.startsWith("-")));
 const runs = inBatches(paths).map((files) => {
   // Several files on the command line would each load the broker again. Preloaded ones share it.
   const preloaded = files.slice(0, -1).map((file) => `--preload=./${file}`);

@@ -37,9 +37,9 @@ export function hasHistory(): boolean {
   }
 }
 
-/** Unpacks the release below `run/compat`, applies its exceptions and returns the folder. */
-export function unpack({ commit, exceptions }: Release): string {
-  const folder = `${ROOT}run/compat/${commit}`;
+/** Unpacks the release into a folder of its own, applies its exceptions and returns the folder. */
+export function unpack({ commit, exceptions }: Release, below = `${ROOT}run/compat`): string {
+  const folder = `${below}/${commit}`;
   run("rm", "-rf", folder);
   Deno.mkdirSync(`${folder}/bin`, { recursive: true });
   run("git", "archive", `--output=${folder}.tar`, commit);
@@ -103,12 +103,21 @@ export function installDependencies(folder: string): void {
   if (!success) run(Deno.execPath(), ...install);
 }
 
-/** Lists the release's test files, without those of `notBlackBox`. */
 export function testPaths({ commit, notBlackBox }: Release): string[] {
+  const paths = run("git", "ls-tree", "-r", "--name-only", commit, "tests").split("\n");
+  return blackBoxPaths(paths, notBlackBox);
+}
+
+/** Returns the test files among the paths, without those of `notBlackBox`. */
+export function blackBoxPaths(paths: string[], notBlackBox: Release["notBlackBox"]): string[] {
   const leftOut = Object.keys(notBlackBox).map((prefix) => `tests/${prefix}`);
-  return run("git", "ls-tree", "-r", "--name-only", commit, "tests").split("\n").filter((path) =>
+  return paths.filter((path) =>
     path.endsWith("_test.ts") && !leftOut.some((prefix) => path.startsWith(prefix))
   );
+}
+
+export function hashOf(path: string): string {
+  return run("git", "hash-object", path).trim();
 }
 
 export function isUnchanged(folder: string, path: string): boolean {

@@ -22,7 +22,7 @@ interface ReleasedTest {
   readonly code: string;
 }
 
-/** The black-box tests of an unpacked release. Compare them before any is switched off. */
+/** The black-box tests of an unpacked release, or of today. Compare them before any is switched off. */
 export class ReleasedTests {
   readonly #code: ReleasedCode;
   readonly #byPath: Map<string, ReleasedTest[]>;
@@ -36,13 +36,8 @@ export class ReleasedTests {
   /**
    * Returns the indexes of each file's statements that have to run although `next` is tested.
    * @param release that of `next`
-   * @param counts says which of the code that a test uses is compared
    */
-  notRepeatedBy(
-    next: ReleasedTests,
-    release: Changes,
-    counts = (_: Part) => true,
-  ): Map<string, Set<number>> {
+  notRepeatedBy(next: ReleasedTests, release: Changes): Map<string, Set<number>> {
     const copies = Map.groupBy([...next.#byPath.values()].flat(), ({ code }) => code);
     const changedData = namesOfChangedData(this.folder, next.folder);
     const known = new Map<Part, boolean>();
@@ -53,8 +48,8 @@ export class ReleasedTests {
     const rewritten = rewrittenHelpers(release);
     const isRepeated = (test: ReleasedTest) =>
       copies.get(test.code)?.some((copy) => {
-        const used = [...this.#code.usedBy(test.parts)].filter(counts);
-        const later = [...next.#code.usedBy(copy.parts)].filter(counts);
+        const used = [...this.#code.usedBy(test.parts)];
+        const later = [...next.#code.usedBy(copy.parts)];
         const added = without(later, used).filter((part) => next.#code.runsUnnamed(part));
         return [...without(used, later), ...added].every(({ path }) => rewritten.has(path)) &&
           !used.some(readsChangedData);
@@ -67,22 +62,6 @@ export class ReleasedTests {
         this.#code.module(path).statements.some(({ code }) => SHARES_STATE.test(code));
       return [path, new Set((needsAll ? tests : left).map(({ index }) => index))];
     }));
-  }
-
-  /**
-   * Returns the files of which `other` has every test. A test of the source is never among those. The
-   * source that a test calls may differ, because CI and the nightly run try today's.
-   */
-  filesRepeatedBy(other: ReleasedTests): string[] {
-    const left = this.notRepeatedBy(
-      other,
-      { exceptions: [] },
-      ({ path }) => !path.startsWith("src/"),
-    );
-    return [...this.#byPath].filter(([path, tests]) =>
-      tests.length > 0 && left.get(path)!.size === 0 &&
-      tests.length === this.#code.module(path).bare.length
-    ).map(([path]) => path);
   }
 
   #testsIn(path: string): ReleasedTest[] {

@@ -129,20 +129,3 @@ Deno.test("a file whose only wanted test is switched off starts no process", () 
   const earlier = changed('test("reads', 'test.ignore("reads');
   assert.deepEqual(running(FILES, { earlier }), []);
 });
-
-Deno.test("a file of today is left to the release only if that runs all of its tests", () => {
-  const leftOut = (todays, released) => {
-    using today = unpacked(todays);
-    using release = unpacked(released);
-    return today.filesRepeatedBy(release);
-  };
-  const withTest = (body: string) => ({
-    ...FILES,
-    [PATH]: `${FILES[PATH]}Deno.test("new", () => ${body});\n`,
-  });
-  assert.deepEqual(leftOut(FILES, FILES), [PATH]);
-  assert.deepEqual(leftOut(FILES, changed("LIMIT = 100", "LIMIT = 99")), [PATH]);
-  assert.deepEqual(leftOut(FILES, changed("ROUNDS = 3", "ROUNDS = 1")), []);
-  assert.deepEqual(leftOut(withTest("begin()"), FILES), []);
-  assert.deepEqual(leftOut(withTest("inProcess()"), withTest("inProcess()")), []);
-});

@@ -1,15 +1,8 @@
 /** Lists the releases, and chooses which of their tests run. */
-import { fileURLToPath } from "node:url";
 import { keepBlackBoxTests } from "./black_box.ts";
+import { exampleStatements } from "./changed.ts";
 import { forBuildKind } from "./compiled_kind.ts";
-import {
-  changedSince,
-  hasHistory,
-  isUnchanged,
-  type Release,
-  testPaths,
-  unpack,
-} from "./release.ts";
+import { changedSince, isUnchanged, type Release, testPaths, unpack } from "./release.ts";
 import { RELEASE_0AE012C6 } from "./release_0ae012c6.ts";
 import { RELEASE_169433F4 } from "./release_169433f4.ts";
 import { RELEASE_1C7A1F63 } from "./release_1c7a1f63.ts";
@@ -20,8 +13,7 @@ import { RELEASE_9B16071 } from "./release_9b16071.ts";
 import { RELEASE_B0ECD1D1 } from "./release_b0ecd1d1.ts";
 import { RELEASE_F744DC1F } from "./release_f744dc1f.ts";
 import { ReleasedTests } from "./repeated.ts";
-
-const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+import { TODAY, todaysPaths, todaysRewrittenHelpers } from "./today.ts";
 
 /** The oldest comes first. */
 export const RELEASES: readonly Release[] = [
@@ -42,9 +34,26 @@ interface Unpacked {
   readonly paths: readonly string[];
 }
 
-function unpacked(listed: Release): Unpacked {
-  const release = forBuildKind(listed);
-  return { release, folder: unpack(release), paths: testPaths(release) };
+/** The indexes of the statements that are to run, by file. */
+type Wanted = Map<string, ReadonlySet<number>>;
+
+/** A copy that is skipped in its turn has a copy in the release after it, and the last release skips none. */
+function distinctTests(all: readonly Unpacked[]): Wanted[] {
+  const tests = all.map(({ folder, paths }) => new ReleasedTests(folder, paths));
+  return tests.slice(1).map((next, i) => tests[i].notRepeatedBy(next, all[i + 1].release));
+}
+
+/** The releases' stored files need no test here, because today's tests open them all. */
+function testsOfATag(all: readonly Unpacked[]): Wanted[] {
+  const older = all.slice(0, -1).map(({ folder, paths }) =>
+    new Map(paths.map((path) => [path, exampleStatements(`${folder}/${path}`)]))
+  );
+  const { folder, paths } = all.at(-1)!;
+  const last = new ReleasedTests(folder, paths).notRepeatedBy(
+    new ReleasedTests(TODAY, todaysPaths()),
+    { exceptions: [], rewrittenHelpers: todaysRewrittenHelpers() },
+  );
+  return [...older, last];
 }
 
 /**
@@ -53,19 +62,15 @@ function unpacked(listed: Release): Unpacked {
  */
 export function select(
   releases: readonly Release[],
-  options: { changed?: boolean; quick?: boolean; distinct?: boolean },
+  options: { changed?: boolean; quick?: boolean; distinct?: boolean; tag?: boolean },
+  below?: string,
 ): Unpacked[] {
-  const all = releases.map(unpacked);
-  const tests = options.distinct
-    ? all.map(({ folder, paths }) => new ReleasedTests(folder, paths))
-    : [];
-  // A copy that is skipped in its turn has a copy in the release after it, and the last release skips none.
-  const distinct = tests.slice(1).map((next, i) =>
-    tests[i].notRepeatedBy(next, all[i + 1].release)
-  );
+  const all = releases.map(forBuildKind)
+    .map((release) => ({ release, folder: unpack(release, below), paths: testPaths(release) }));
+  const chosen = options.tag ? testsOfATag(all) : options.distinct ? distinctTests(all) : [];
   return all.map(({ release, folder, paths }, i) => {
     const wanted = (path: string) =>
-      options.changed ? changedSince(release, folder, path) : distinct[i]?.get(path);
+      options.changed ? changedSince(release, folder, path) : chosen[i]?.get(path);
     const isLeftToNight = (path: string) =>
       options.quick && path.startsWith("tests/interop/") && isUnchanged(folder, path);
     return {
@@ -76,16 +81,4 @@ export function select(
       ),
     };
   });
-}
-
-/** Returns today's test files without those that would only repeat what `make compat` runs. */
-export function withoutReleased(todays: readonly string[]): string[] {
-  if (!hasHistory()) return [...todays];
-  const { release, folder, paths } = unpacked(RELEASES.at(-1)!);
-  const repeated = new ReleasedTests(ROOT, todays.filter((path) => paths.includes(path)))
-    .filesRepeatedBy(new ReleasedTests(folder, paths));
-  console.log(
-    `${repeated.length} of ${todays.length} files are left to the equal tests of ${release.commit}`,
-  );
-  return todays.filter((path) => !repeated.includes(path));
 }

@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { output } from "../../packaging/command.ts";
 import { TARGETS } from "../../packaging/targets.ts";
+import { todaysPaths } from "../compat/today.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const { jobs } = parse(Deno.readTextFileSync(`${ROOT}.github/workflows/release.yml`));
@@ -67,7 +68,8 @@ for (const kind of ["compiled", "portable"]) {
     const steps = [
       `"v1.2.3" .packaging/notes.md`,
       `packaging/build.ts --targets '${targets}' --kind '${kind}'`,
-      "tests/compat/main.ts --distinct tests/\n",
+      "SAGUIN_CAMPAIGN=2",
+      "tests/compat/main.ts --tag tests/\n",
       "sha256sum --check",
       "cp .packaging/notes.md dist/",
     ];
@@ -76,6 +78,20 @@ for (const kind of ["compiled", "portable"]) {
       .sort((a, b) => planned.indexOf(a) - planned.indexOf(b));
     assert.deepEqual(inOrder, steps);
     assert.doesNotMatch(planned, /stand-in/);
+    const todays = planned.match(/SAGUIN_BIN=.*side_by_side\.ts.*/g)!.join(" ").split(" ");
+    assert.ok(todaysPaths().includes("tests/upgrade/upgrade_test.ts"));
+    assert.deepEqual(todaysPaths().filter((path) => !todays.includes(path)), []);
+  });
+
+  Deno.test(`every week, the tests of all releases run against a ${kind} file`, async () => {
+    const weekly = parse(Deno.readTextFileSync(`${ROOT}.github/workflows/weekly.yml`));
+    assert.match(weekly.on.schedule[0].cron, /^\d+ \d+ \* \* \d$/);
+    const job = weekly.jobs["test-weekly"];
+    assert.ok(job.strategy.matrix.kind.includes(kind));
+    assert.match(
+      await plan(job.with.command.replace("${{ matrix.kind }}", kind)),
+      new RegExp(`--kind '${kind}'[^]*SAGUIN_BIN="[^"]+/dist/[^]*main.ts --distinct tests/`),
+    );
   });
 }
 

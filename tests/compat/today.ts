@@ -1,0 +1,34 @@
+/** Today's tests, as the successor of the last release. */
+import { readdirSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { LATER_NOT_BLACK_BOX } from "./later_releases.ts";
+import { blackBoxPaths, hashOf } from "./release.ts";
+
+export const TODAY = fileURLToPath(new URL("../../", import.meta.url));
+
+/**
+ * These become the next release's `rewrittenHelpers`. A helper can still change, so its entry holds only
+ * for the content that was read, whose `git hash-object` begins as given.
+ */
+const REWRITTEN_HELPERS = [
+  ["support/broker_process.ts", "471570fb", "It can write the line of defaults."],
+  ["support/small_disk.ts", "0b49c162", "A private method is public."],
+  ["interop/first_alerts.ts", "9475ba91", "It also checks the lines for a second phone."],
+  ["upgrade/contents.ts", "b09ea1ec", "It lists a further release."],
+];
+
+/** Returns the entries that still hold, and names the others, since they make a tag slower. */
+export function todaysRewrittenHelpers(listed = REWRITTEN_HELPERS): Record<string, string> {
+  const holding: Record<string, string> = {};
+  for (const [file, hash, change] of listed) {
+    if (hashOf(`tests/${file}`).startsWith(hash)) holding[file] = change;
+    else console.log(`compat: ${file} differs from its entry in today.ts, so its tests run twice`);
+  }
+  return holding;
+}
+
+/** Lists the files that may stand in for a released one. A tag runs all of them. */
+export function todaysPaths(): string[] {
+  const names = readdirSync(`${TODAY}tests`, { recursive: true, encoding: "utf8" });
+  return blackBoxPaths(names.map((name) => `tests/${name}`), LATER_NOT_BLACK_BOX);
+}
