@@ -1,4 +1,4 @@
-/** Messages on an ordinary topic to one durable subscriber, in a burst and on an ordinary day. */
+/** Messages to one durable subscriber, in a burst and on an ordinary day. */
 import { sleep, until } from "../../tests/support/wait.ts";
 import { plainSaguin, type Running } from "../support/brokers.ts";
 import { BenchClient } from "../support/client.ts";
@@ -11,7 +11,7 @@ import { besideEach, type Comparison, type Plan } from "./report.ts";
 
 export const DAY = "An ordinary day: processor µs a message";
 export const DAY_WRITES = "An ordinary day: GB written";
-export const WITH_STORE_AFTER = "saguin with store_after: 50ms";
+export const WITH_CHANNEL = "saguin with an append channel";
 
 const WINDOW = 20, BACKLOG = 1_000, READINGS_A_SECOND = 50;
 
@@ -24,7 +24,7 @@ export async function deliveryRows(peers: Peers, { rounds, smoke }: Plan): Promi
     (broker) => deliver(broker, smoke ? 50 : 15_000),
   );
   return besideEach(
-    "Messages a second to a durable subscriber, 1 x 20",
+    "Messages a second to a durable subscriber, 20 in flight",
     brokers,
     rates.map(median),
   );
@@ -57,12 +57,16 @@ export async function dayRows(peers: Peers, { smoke }: Plan): Promise<Comparison
   await using running = new AsyncDisposableStack();
   const brokers = [
     running.use(await plainSaguin("saguin", {}).start()),
-    running.use(await plainSaguin(WITH_STORE_AFTER, { session: "store_after: 50ms" }).start()),
+    running.use(await plainSaguin(WITH_CHANNEL, { channels: "site: {type: append}" }).start()),
+    running.use(
+      await plainSaguin("saguin with store_after: none", { session: "store_after: none" }).start(),
+    ),
     ...peers.others,
   ];
   const fleets: Fleet[] = [];
   for (const { port } of brokers) fleets.push(running.use(await Fleet.connect(port)));
-  await Promise.all(fleets.map((fleet) => fleet.publish(smoke ? 5 : 3_000, 200)));
+  // This compiles the brokers' code, and fills the 30 seconds in which a channel's reader counts as new.
+  await Promise.all(fleets.map((fleet) => fleet.publish(smoke ? 5 : 3_000, 100)));
   const count = smoke ? 5 : 30 * READINGS_A_SECOND;
   const costs = await Promise.all(brokers.map(async ({ pid }, i) => {
     await sleep(i * 1000 / READINGS_A_SECOND / brokers.length);

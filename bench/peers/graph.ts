@@ -1,14 +1,23 @@
 import { whole } from "../support/measure.ts";
-import type { Storing } from "./report.ts";
+import { LOADS, type Storing } from "./report.ts";
 
-const WIDTH = 820, LEFT = 290, LONGEST_BAR = 440, TOP = 68, ROW = 30;
+const LEFT = 290, COLUMN = 200, LONGEST_BAR = 120, TOP = 104, ROW = 30;
+const WIDTH = LEFT + LOADS.length * COLUMN;
 
 /** The rates as bars, grouped by what a kill left. It has a background, for dark pages. */
 export function graph(rows: readonly Storing[], conditions: string): string {
-  const fastest = Math.max(...rows.map(({ rate }) => rate));
+  const fastest = LOADS.map((_, i) => Math.max(...rows.map(({ rates }) => rates[i])));
   const parts = [
     text(16, 28, "Acknowledged publishes a second", 'font-size="18" font-weight="bold"'),
-    text(16, 50, "QoS 1, 128 bytes, 8 connections with 64 publishes under way each"),
+    text(
+      16,
+      50,
+      "QoS 1, 128 bytes. saguin stores each in an append channel. Each column has its own scale.",
+    ),
+    ...LOADS.flatMap(({ who, how }, i) => [
+      text(LEFT + i * COLUMN, 80, who, 'font-weight="bold"'),
+      text(LEFT + i * COLUMN, 98, how),
+    ]),
   ];
   let y = TOP;
   for (const keeps of [true, false]) {
@@ -18,14 +27,16 @@ export function graph(rows: readonly Storing[], conditions: string): string {
     parts.push(text(16, y + 18, heading, 'font-weight="bold"'));
     y += ROW;
     const group = rows.filter(({ kept, acknowledged }) => (kept === acknowledged) === keeps);
-    for (const { name, ours, rate } of group.sort((a, b) => b.rate - a.rate)) {
-      const width = Math.ceil(LONGEST_BAR * rate / fastest);
+    for (const { name, ours, rates } of group.sort((a, b) => b.rates[0] - a.rates[0])) {
       const fill = ours ? "#1a7f5a" : keeps ? "#4a6fa5" : "#aab1ba";
-      parts.push(
-        text(LEFT - 10, y + 16, name, 'text-anchor="end"'),
-        `<rect x="${LEFT}" y="${y}" width="${width}" height="22" fill="${fill}" />`,
-        text(LEFT + width + 8, y + 16, whole(rate)),
-      );
+      parts.push(text(LEFT - 10, y + 16, name, 'text-anchor="end"'));
+      for (const [i, rate] of rates.entries()) {
+        const [x, width] = [LEFT + i * COLUMN, Math.ceil(LONGEST_BAR * rate / fastest[i])];
+        parts.push(
+          `<rect x="${x}" y="${y}" width="${width}" height="22" fill="${fill}" />`,
+          text(x + width + 8, y + 16, whole(rate)),
+        );
+      }
       y += ROW;
     }
   }

@@ -1,4 +1,7 @@
-/** Who keeps what it has acknowledged, and how fast each of them acknowledges. */
+/**
+ * Who keeps what it has acknowledged, and how fast each of them acknowledges. The kill and the rates
+ * use the same brokers and topics. saguin has a channel there, so `store_after` spares it no write.
+ */
 import { sleep } from "../../tests/support/wait.ts";
 import { WireClient } from "../../tests/support/wire.ts";
 import { load, type Restartable } from "../support/brokers.ts";
@@ -7,7 +10,7 @@ import { alternating, median } from "../support/measure.ts";
 import { PublishRing } from "../support/packets.ts";
 import { JetStream, type Load, loadJetStream } from "./jetstream.ts";
 import type { Peers } from "./contenders.ts";
-import type { Plan, Storing } from "./report.ts";
+import { LOADS, type Plan, type Storing } from "./report.ts";
 
 const BEFORE_KILL = 500;
 /** After this silence a resumed session has all that it will get. */
@@ -29,28 +32,25 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
   if (peers.rabbit !== undefined) all.push(overMqtt(peers.rabbit, true));
   const kept = await alternating(1, all, (each) => each.keptOverKill());
 
-  const timed = (connections: number, window: number, ms: number) => (each: Subject) =>
+  const timed = ({ connections, window }: typeof LOADS[number], ms: number) => (each: Subject) =>
     each.run({ connections, window, warmup: smoke ? 0 : 150, measure: smoke ? 30 : ms });
   const measured = async (subjects: Subject[], run: ReturnType<typeof timed>, warmUp = run) => {
     if (!smoke) await alternating(1, subjects, warmUp);
     return await alternating(rounds, subjects, run);
   };
-  const rateOf = (runs: { rate: number }[]) => median(runs.map(({ rate }) => rate));
-  const heavy = (await measured(all, timed(8, 64, 1_400))).map(rateOf);
-  const single = (await measured(all, timed(1, 20, 700), timed(1, 20, 2_500))).map(rateOf);
+  const [eight, one, awaiting] = LOADS;
+  const heavy = await measured(all, timed(eight, 1_400));
+  const single = await measured(all, timed(one, 700), timed(one, 2_500));
   // What runs once a commit is compiled only after some ten thousand of them.
-  const lone = (await measured(all, timed(1, 1, 400), timed(1, 1, 2_500))).map((runs) =>
-    runs.map(({ p50 }) => p50! / 1000)
-  );
+  const lone = await measured(all, timed(awaiting, 700), timed(awaiting, 2_500));
 
   return all.map((each, i): Storing => ({
     name: each.name,
     ours: ours.includes(each),
     acknowledged: BEFORE_KILL,
     kept: kept[i][0],
-    rate: heavy[i],
-    singleRate: single[i],
-    loneMs: median(lone[i]),
+    rates: [heavy, single, lone].map((runs) => median(runs[i].map(({ rate }) => rate))),
+    loneMs: median(lone[i].map(({ p50 }) => p50! / 1000)),
   }));
 }
 

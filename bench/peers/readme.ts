@@ -1,8 +1,10 @@
 import { whole } from "../support/measure.ts";
-import { DAY, DAY_WRITES, WITH_STORE_AFTER } from "./delivering.ts";
+import { DAY, DAY_WRITES, WITH_CHANNEL } from "./delivering.ts";
 import { IDLE_MEMORY } from "./idle.ts";
-import { type Comparison, figure, markdown, type Storing } from "./report.ts";
+import { type Comparison, figure, LOAD_NAMES, markdown, type Storing } from "./report.ts";
 import { HOUSE_MEMORY } from "./tables.ts";
+
+const DAY_PEERS = ["NATS", "RabbitMQ", "mosquitto"];
 
 /** The README's figures, which are some of those in RESULTS.md. */
 export function readmeFigures(
@@ -11,7 +13,6 @@ export function readmeFigures(
 ): string {
   const row = (what: string, peer = "") =>
     comparisons.find((each) => each.what === what && each.peer.startsWith(peer))!;
-  const day = (peer: string) => figure(row(DAY, peer).ours / row(DAY, peer).theirs);
   const rounded = (rate: number) => whole(Number(rate.toPrecision(2)));
   const brokers = [
     { ...storing[0], name: "saguin" },
@@ -19,34 +20,31 @@ export function readmeFigures(
     storing.findLast(({ name }) => name.startsWith("mosquitto"))!,
   ];
   const table = markdown(
-    [
-      "Acknowledged messages a second",
-      "Eight busy publishers",
-      "One publisher",
-      "Kept after `kill -9`",
-    ],
-    brokers.map(({ name, rate, singleRate, kept, acknowledged }) => [
+    ["Acknowledged messages a second", ...LOAD_NAMES, "Kept after `kill -9`"],
+    brokers.map(({ name, rates, kept, acknowledged }) => [
       name,
-      rounded(rate),
-      rounded(singleRate),
+      ...rates.map(rounded),
       `${kept} of ${acknowledged}`,
     ]),
   );
-  const [idle, house] = [row(IDLE_MEMORY), row(HOUSE_MEMORY)];
-  const writes = row(DAY_WRITES, WITH_STORE_AFTER);
-  return [
-    table,
-    "",
-    `- saguin takes ${whole(idle.ours)} MiB of memory when idle, and mosquitto ${
-      whole(idle.theirs)
-    }. ` +
-    `A site with 20 tables and their rollups takes ${whole(house.ours)} MiB.`,
-    "- On an ordinary day, 200 devices together send 50 messages a second to one durable subscriber. saguin then takes",
-    `  ${day("NATS")} times the processor time of NATS, ${day("RabbitMQ")} times RabbitMQ's ` +
-    `and ${day("mosquitto")} times mosquitto's.`,
-    `- That day writes ${
-      figure(writes.ours)
-    } GB. With [\`store_after: 50ms\`](rfcs/manual/sd-card.md#qos-1-messages-on-ordinary-topics),\n  which \`defaults: 2027\` sets, ` +
-    `it writes ${figure(writes.theirs)} GB.`,
-  ].join("\n");
+  const day = (what: string, show: (value: number) => string) =>
+    [row(what).ours, ...[WITH_CHANNEL, ...DAY_PEERS].map((peer) => row(what, peer).theirs)].map(
+      show,
+    );
+  const dayTable = markdown(
+    ["An ordinary day", "saguin, ordinary topics", "saguin, channel", ...DAY_PEERS],
+    [["Processor µs a message", ...day(DAY, rounded)], ["GB written", ...day(DAY_WRITES, figure)]],
+  );
+  const { ours, theirs } = row(IDLE_MEMORY);
+  const [idle, mosquitto, house] = [ours, theirs, row(HOUSE_MEMORY).ours].map(whole);
+  return `${table}
+
+There, saguin stores every message in an \`append\` channel before it answers, and no subscriber is connected.
+
+On an ordinary day, 200 devices together send 50 messages a second to one durable subscriber, which acknowledges at once. On ordinary topics,
+saguin [awaits that instead of storing the message](rfcs/manual/sd-card.md#qos-1-messages-on-ordinary-topics). A channel stores them all.
+
+${dayTable}
+
+saguin takes ${idle} MiB of memory when idle, and mosquitto ${mosquitto}. A site with 20 tables and their rollups takes ${house} MiB.`;
 }

@@ -14,6 +14,14 @@ export interface Comparison {
   readonly theirs: number;
 }
 
+/** The loads of the table of who stores before it answers. */
+export const LOADS = [
+  { who: "Eight publishers", how: "64 in flight each", connections: 8, window: 64 },
+  { who: "One publisher", how: "20 in flight", connections: 1, window: 20 },
+  { who: "One publisher", how: "awaits each answer", connections: 1, window: 1 },
+] as const;
+export const LOAD_NAMES = LOADS.map(({ who, how }) => `${who}, ${how}`);
+
 /** A row of the table of who stores before it answers. */
 export interface Storing {
   readonly name: string;
@@ -21,8 +29,9 @@ export interface Storing {
   /** Publishes that were acknowledged just before a SIGKILL, and those that were there afterwards. */
   readonly acknowledged: number;
   readonly kept: number;
-  readonly rate: number;
-  readonly singleRate: number;
+  /** Acknowledged publishes a second, for each of `LOADS`. */
+  readonly rates: readonly number[];
+  /** The median wait of the publisher that awaits each answer. */
   readonly loneMs: number;
 }
 
@@ -57,15 +66,14 @@ export function comparisonsTable(rows: readonly Comparison[]): string {
 export function storingTable(rows: readonly Storing[]): string {
   return markdown(
     [
-      "Broker",
-      "Acknowledged and there after kill -9",
-      "Publishes a second, 8 x 64",
-      "1 x 20",
-      "Lone answer, ms",
+      "Acknowledged messages a second",
+      ...LOAD_NAMES,
+      "Its median wait, ms",
+      "Kept after `kill -9`",
     ],
     rows.map((
-      { name, kept, acknowledged, rate, singleRate, loneMs },
-    ) => [name, `${kept} of ${acknowledged}`, whole(rate), whole(singleRate), loneMs.toFixed(2)]),
+      { name, kept, acknowledged, rates, loneMs },
+    ) => [name, ...rates.map(whole), loneMs.toFixed(2), `${kept} of ${acknowledged}`]),
   );
 }
 
