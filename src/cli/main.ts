@@ -31,7 +31,7 @@ import { helpText } from "./flags.ts";
 import { CONFIGURATION_FILE } from "./init_template.ts";
 import { missingFolders } from "../server/folders.ts";
 import { readReferencedFiles, type ReferencedFiles } from "../server/referenced_files.ts";
-import type { StartDryRun } from "./dry_run.ts";
+import type { StartDryRun } from "./start_dry_run.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
@@ -84,7 +84,7 @@ export function realDependencies(
     settingWarnings: async (loaded, read) =>
       (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded, read),
     dryRunStart: async (loaded, strict) =>
-      (await import("./dry_run.ts")).dryRunStart(loaded, strict),
+      (await import("./start_dry_run.ts")).dryRunStart(loaded, strict),
     options: {
       ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),

@@ -54,7 +54,7 @@ const SOURCE = /^(main\.ts|worker\.ts|src\/)/;
 export const loading: Check = (tree) => [
   ...loadedEarly(tree, ENTRIES, OPTIONAL, "even if it is not configured; use import()"),
   ...loadedEarly(tree, STORAGE_THREAD, HEAVY, "into every storage thread"),
-  ...sharedNames(tree),
+  ...unlisted(tree),
 ];
 
 function* loadedEarly(tree: Tree, entries: string[], unwanted: string[], says: string) {
@@ -69,11 +69,14 @@ function* loadedEarly(tree: Tree, entries: string[], unwanted: string[], says: s
   }
 }
 
-function* sharedNames(tree: Tree) {
+function* unlisted(tree: Tree) {
   const names = IMPORTED_AT_START.map(bundledName);
   for (const { path, place, match: [, written] } of search(tree, SOURCE, DYNAMIC_IMPORT)) {
     const target = resolve(path, written);
-    if (names.includes(bundledName(target)) && !IMPORTED_AT_START.includes(target)) {
+    if (IMPORTED_AT_START.includes(target)) continue;
+    if (path === "src/cli/main.ts") {
+      yield `${place} makes every broker hold ${target}; add it to IMPORTED_AT_START`;
+    } else if (names.includes(bundledName(target))) {
       yield `${place} imports ${target}, which has the name of a module in IMPORTED_AT_START`;
     }
   }
