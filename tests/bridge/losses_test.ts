@@ -1,8 +1,10 @@
 /** Which unsent records are a loss, how they are counted, and how often that is announced. */
 import assert from "node:assert/strict";
 import { LossTally } from "../../src/bridge/losses/tally.ts";
+import { subscribed } from "../support/clients.ts";
 import { DAY, HOUR, InProcessServer, MINUTE, SECOND, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { Receiver } from "./receiver.ts";
 import { rule, to } from "./sites.ts";
@@ -183,6 +185,30 @@ Deno.test("D18.73 a new bridge has not lost the records that were overdue before
   await until("retention", () => server.payloads("log").length === 0);
   await server.time.pass(2 * SECOND);
   assert.equal(await lost(server), undefined);
+});
+
+Deno.test("D18.73 a loss just before the broker went down raises its alert after hours of downtime", async () => {
+  using peer = new ScriptedPeer();
+  peer.connack = { properties: { maximumPacketSize: 200 } };
+  await using server = await start(to(peer, [rule("out", "log/#")]));
+  const firing = async () => (await server.answer("alerts")).alerts.map(({ topic }) => topic);
+  await until("the link", async () => (await report(server)).connected);
+  // The clock stands still, so the loss is stored without its alert, as after a kill.
+  await send(server, 1, "log/large", "x".repeat(300));
+  await until("the loss", () => lost(server));
+  assert.deepEqual(await firing(), []);
+
+  await server.restart(2 * HOUR);
+  using phone = await WireClient.connected(server.port);
+  await subscribed(phone, "$SYS/alerts/broker/bridge_loss/up");
+  await server.time.pass(MINUTE);
+  const next = async () =>
+    JSON.parse(new TextDecoder().decode((await phone.expectPublish()).payload));
+  const { state, value } = await next();
+  assert.equal(state, "firing");
+  assert.match(value, /So far: 1 record to the peer's refusal/);
+  await runUntil(server, async () => (await firing()).length === 0);
+  assert.equal((await next()).state, "resolved");
 });
 
 Deno.test("D18.73 a week of losses causes a few messages, the last of which has the total", () => {
