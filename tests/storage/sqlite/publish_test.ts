@@ -299,3 +299,37 @@ Deno.test("a database with max_bytes reports its size after each large publish",
       }
     }, { maxBytes: 8 * 1024 * 1024 })
   ));
+
+Deno.test("S185 publishes do not get the pages that alerts have freed in the reserve", () =>
+  inTempDir((file) =>
+    withProvider(file, SPECS, async ({ provider }) => {
+      const log = (bytes: number) =>
+        publish(
+          provider,
+          appendRow(provider.append("readings"), message("t", new Uint8Array(bytes))),
+        );
+      const note = (key: number, bytes: number) =>
+        publish(provider, {
+          kind: "retain",
+          store: provider.latest("state"),
+          message: message(`alert/${key}`, new Uint8Array(bytes)),
+          usesAlertsShare: true,
+          offset: 0,
+        });
+      const countUntilFull = async (write: (n: number) => ReturnType<typeof publish>) => {
+        for (let stored = 0;; stored++) {
+          const failure = await write(stored);
+          if (failure === undefined) continue;
+          assert.equal(failure.kind, "full");
+          return stored;
+        }
+      };
+      await countUntilFull(() => log(3_000));
+      const alerts = await countUntilFull((key) => note(key, 3_000));
+      assert.ok(alerts >= 10, `${alerts} alerts`);
+      for (let key = 0; key < alerts; key++) assert.equal(await note(key, 0), undefined);
+
+      assert.equal(await countUntilFull(() => log(3_000)), 0);
+      assert.equal(await countUntilFull((key) => note(key, 3_000)), alerts);
+    }, { maxBytes: 120 * 4096, reserveBytes: 40 * 4096 })
+  ));
