@@ -279,8 +279,12 @@ export class VirtualHost implements QueueHost {
     });
   }
 
-  inTurn<T>(change: () => T | Promise<T>, addition?: Addition): Promise<T> {
-    return this.#changes.run(change, addition);
+  inTurn<T>(change: () => T | Promise<T>): Promise<T> {
+    return this.#changes.run(change);
+  }
+
+  addInTurn<T>(addition: Addition<T>): Promise<T> {
+    return this.#changes.add(addition);
   }
 
   changed(): Promise<unknown> {

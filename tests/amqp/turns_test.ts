@@ -1,12 +1,8 @@
 import assert from "node:assert/strict";
-import { Turns } from "../../src/amqp/declaring/turns.ts";
+import { Turns, Write } from "../../src/amqp/declaring/turns.ts";
 import { sleep } from "../support/wait.ts";
 
-const adds = (object: string, writes = false, needs?: string) => ({
-  object,
-  needs,
-  mayWrite: () => writes,
-});
+const adds = (object: string, writes = false, needs?: string) => ({ object, needs, writes });
 
 for (
   const [what, stalled, next, places, overtakes] of [
@@ -21,8 +17,11 @@ for (
   Deno.test(`S430 ${what}`, async () => {
     const turns = new Turns(() => places);
     const order = [];
-    turns.run(() => sleep(0).then(() => order.push("stalled")), stalled);
-    turns.run(() => order.push("next"), next);
+    const stall = () => sleep(0).then(() => order.push("stalled"));
+    if (stalled) turns.add({ ...stalled, attempt: () => new Write(stall) });
+    else turns.run(stall);
+    const apply = () => order.push("next");
+    turns.add({ ...next, attempt: () => next.writes ? new Write(apply) : apply() });
     await turns.ended();
     assert.deepEqual(order, overtakes ? ["next", "stalled"] : ["stalled", "next"]);
   });

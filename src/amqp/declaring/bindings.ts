@@ -12,6 +12,7 @@ import {
   noRoom,
   storeAbout,
 } from "./common.ts";
+import { Write } from "./turns.ts";
 import { userOf } from "../owner.ts";
 
 export interface BindRequest {
@@ -27,15 +28,7 @@ export function bind(
   request: BindRequest,
   asker: Asker,
 ): Promise<AmqpRefusal | undefined> {
-  const mayWrite = () => {
-    const binding = bindingOf(host, request, asker);
-    if (isRefusal(binding)) return true;
-    const { exchange, destination, boundBy } = binding;
-    const reachesStorage = destination instanceof Exchange || destination.stored;
-    return reachesStorage && exchange.find(binding)?.boundBy !== boundBy;
-  };
-  const object = `${request.kind} ${request.destination}`;
-  return host.inTurn(async () => {
+  const attempt = () => {
     const binding = bindingOf(host, request, asker);
     if (isRefusal(binding)) return binding;
     const { exchange, destination, boundBy } = binding;
@@ -43,23 +36,35 @@ export function bind(
     const refusal = host.permissions.toBind(binding) ?? matchRefusal(binding);
     if (refusal !== undefined || found?.boundBy === boundBy) return refusal;
     if (found !== undefined && asker.keepsOwners) return undefined;
+    const full = found ? undefined : noRoom(host);
+    if (full !== undefined) return full;
     const retire = () => found ? host.formerBindings.retire(found) : [];
-    const failure = (found ? undefined : noRoom(host)) ??
-      await storeAbout(host, destination, [...retire(), ...bindingWrites(host, "bind", binding)]);
-    // A deletion of the source or destination during the write has also deleted the row.
-    if (failure !== undefined || destination.deleted || exchange.deleted) return failure;
-    if (found === undefined) host.addBinding(binding);
-    // The binding belongs to the user who bound it last. The ACL file may have been reloaded during
-    // the write.
-    const bound = found ?? binding;
-    // More messages may have passed with the earlier owner's rights during the write.
-    const stored = retire();
-    bound.boundBy = boundBy;
-    bound.routedUpTo = undefined;
-    reviewBinding(host, bound);
-    reviewConsumersBehind(host, bound);
-    return storeAbout(host, destination, [...stored, ...host.formerBindings.made(bound)]);
-  }, { object, needs: `exchange ${request.source}`, mayWrite });
+    const before = [...retire(), ...bindingWrites(host, "bind", binding)];
+    if (before.length === 0 && host.formerBindings.made(binding).length === 0) {
+      return apply(host, binding, found);
+    }
+    return new Write(async () => {
+      const failure = await storeAbout(host, destination, before);
+      // A deletion of the source or destination during the write has also deleted the row.
+      if (failure !== undefined || destination.deleted || exchange.deleted) return failure;
+      // More messages may have passed with the earlier owner's rights during the write.
+      const retired = retire();
+      apply(host, binding, found);
+      return storeAbout(host, destination, [...retired, ...host.formerBindings.made(binding)]);
+    });
+  };
+  const object = `${request.kind} ${request.destination}`;
+  return host.addInTurn({ object, needs: `exchange ${request.source}`, attempt });
+}
+
+/** The binding belongs to the user who bound it last. The ACL file may have been reloaded during a write. */
+function apply(host: VirtualHost, binding: Binding, found: Binding | undefined): undefined {
+  if (found === undefined) host.addBinding(binding);
+  const bound = found ?? binding;
+  bound.boundBy = binding.boundBy;
+  bound.routedUpTo = undefined;
+  reviewBinding(host, bound);
+  reviewConsumersBehind(host, bound);
 }
 
 /** Succeeds even if the binding, its source or its destination does not exist. */

@@ -12,6 +12,7 @@ import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { AMQP_BYTES, AMQP_OBJECTS, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { Write } from "./turns.ts";
 
 /** An AMQP connection, or an operator using the management API, whose `user` is null. */
 export interface Asker {
@@ -87,14 +88,6 @@ export function comparedArgument(
   return [name, valueIn(received), valueIn(current)];
 }
 
-/** A repeated declaration takes an object over only if an argument makes it pass messages on. */
-export function mayChangeOwner(
-  { declaredBy, args }: { readonly declaredBy: string | null; readonly args: FieldTable },
-  user: string | null,
-): boolean {
-  return declaredBy !== user && args.size > 0;
-}
-
 export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   const { maxObjects } = host.settings;
   if (host.deleted) return refuse(Reply.NotFound, `vhost '${host.name}' was deleted`);
@@ -129,4 +122,13 @@ export async function storeAbout(
   const failure = await store(parts);
   if (parts.length > 0) host.saved(object);
   return failure;
+}
+
+/** Applies a change at once if it has no parts to store, and else after `write` has stored them. */
+export function onceStored<T>(
+  parts: readonly StoredPart[],
+  apply: () => T,
+  write = store,
+): T | Write<T | AmqpRefusal> {
+  return parts.length === 0 ? apply() : new Write(async () => await write(parts) ?? apply());
 }

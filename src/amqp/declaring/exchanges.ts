@@ -15,8 +15,8 @@ import {
   DEFAULT_IS_FIXED,
   inequivalent,
   invalidArg,
-  mayChangeOwner,
   noRoom,
+  onceStored,
   reservedName,
   store,
   storeAbout,
@@ -30,12 +30,7 @@ export function declareExchange(
   request: Omit<Arguments<"exchange.declare">, "noWait">,
   { user, keepsOwners }: Asker,
 ): Promise<AmqpRefusal | undefined> {
-  const mayWrite = () => {
-    const found = host.exchanges.get(request.exchange);
-    return !request.passive && request.durable &&
-      (found === undefined || mayChangeOwner(found, user));
-  };
-  return host.inTurn(async () => {
+  const attempt = () => {
     const { exchange: name, type, durable, autoDelete, internal } = request;
     if (name === DEFAULT_EXCHANGE) return DEFAULT_IS_FIXED;
     const found = host.exchanges.get(name);
@@ -59,38 +54,36 @@ export function declareExchange(
         ["auto_delete", autoDelete, found.autoDelete],
         ["internal", internal, found.internal],
         comparedArgument(ALTERNATE, args, found.args),
-      ]) ?? (keepsOwners ? undefined : await takeOver(host, found, user));
+      ]) ?? (keepsOwners ? undefined : takeOver(host, found, user));
     }
     const options = { type, autoDelete, internal, declaredBy: user };
     const exchange = { ...options, name, args: encodeTable(args) };
-    const failure = reserved ?? (durable ? unstorableName("exchange", name) : undefined) ??
-      noRoom(host) ??
-      await store(
-        durable ? [() => host.save({ change: "declare-exchange", exchange })] : [],
-      );
-    if (failure !== undefined) return failure;
-    host.addExchange(name, { ...options, durable, args });
-    host.saved(host.exchanges.get(name)!);
-    return undefined;
-  }, { object: `exchange ${request.exchange}`, mayWrite });
+    const parts = durable ? [() => host.save({ change: "declare-exchange", exchange })] : [];
+    return reserved ?? (durable ? unstorableName("exchange", name) : undefined) ?? noRoom(host) ??
+      onceStored(parts, (): undefined => {
+        host.addExchange(name, { ...options, durable, args });
+        host.saved(host.exchanges.get(name)!);
+      });
+  };
+  return host.addInTurn({ object: `exchange ${request.exchange}`, attempt });
 }
 
 /**
  * Makes `user` the owner if the old one may no longer write to the alternate exchange. Messages are
  * forwarded with the owner's permissions, so they would otherwise stay blocked.
  */
-async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
+function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy } = found;
   const alternate = textOf(args.get(ALTERNATE));
   if (declaredBy === user || !host.permissions.isAbandoned(declaredBy, alternate)) return undefined;
   const exchange = { name, type, autoDelete, internal, args: encodeTable(args), declaredBy: user };
-  const failure = await storeAbout(
-    host,
-    found,
+  return onceStored(
     durable ? [() => host.save({ change: "declare-exchange", exchange })] : [],
+    (): undefined => {
+      found.declaredBy = user;
+    },
+    (parts) => storeAbout(host, found, parts),
   );
-  if (failure === undefined) found.declaredBy = user;
-  return failure;
 }
 
 function alternateRefusal(host: VirtualHost, name: string, args: FieldTable, user: string | null) {

@@ -25,8 +25,8 @@ import {
   invalidArg,
   locked,
   lockedQueue,
-  mayChangeOwner,
   noRoom,
+  onceStored,
   reservedName,
   store,
   storeAbout,
@@ -47,30 +47,29 @@ export function declareQueue(
   asked: Declare,
   asker: Asker,
 ): Promise<DeclaredQueue | AmqpRefusal> {
-  const mayWrite = () => {
-    if (asked.passive || host.jobQueues.has(asked.queue)) return false;
-    const found = host.queues.get(asked.queue);
-    return found
-      ? found.stored && mayChangeOwner(found, asker.user)
-      : asked.durable && !asked.exclusive;
-  };
-  return host.inTurn(async () => {
+  const attempt = () => {
     const request = withDefaultType(host, asked);
     const name = request.queue || GENERATED_PREFIX + host.ids.token(GENERATED_NAME_BYTES);
     if (name === DIRECT_REPLY) return { name, messageCount: 0, consumerCount: 1 };
     if (name.startsWith(REPLY_PREFIX)) {
       return host.addressed(name) ?? notFound("queue", name, host.name);
     }
-    const refusal = request.passive
-      ? host.permissions.toCount(asker.user, name) ?? locked(host, name, asker)
-      : argumentRefusal(host, name, request) ?? denied(host, name, request.arguments, asker) ??
-        (host.source(name) === undefined
-          ? await create(host, name, request, asker)
-          : difference(host, name, request, asker) ?? await takeOver(host, name, asker));
-    if (refusal !== undefined) return refusal;
-    host.queues.get(name)?.used();
-    return host.source(name) ?? notFound("queue", name, host.name);
-  }, { object: `queue ${asked.queue}`, mayWrite });
+    if (request.passive) {
+      return host.permissions.toCount(asker.user, name) ?? locked(host, name, asker) ??
+        declared(host, name);
+    }
+    return argumentRefusal(host, name, request) ?? denied(host, name, request.arguments, asker) ??
+      (host.source(name) === undefined
+        ? create(host, name, request, asker)
+        : difference(host, name, request, asker) ?? takeOver(host, name, asker) ??
+          declared(host, name));
+  };
+  return host.addInTurn<DeclaredQueue | AmqpRefusal>({ object: `queue ${asked.queue}`, attempt });
+}
+
+function declared(host: VirtualHost, name: string): DeclaredQueue | AmqpRefusal {
+  host.queues.get(name)?.used();
+  return host.source(name) ?? notFound("queue", name, host.name);
 }
 
 /** Applies the host's default queue type. An existing queue keeps its type. */
@@ -137,7 +136,7 @@ function keptArguments(request: Declare): FieldTable {
   return canonicalTable(args);
 }
 
-async function create(host: VirtualHost, name: string, request: Declare, asker: Asker) {
+function create(host: VirtualHost, name: string, request: Declare, asker: Asker) {
   const { durable, autoDelete, exclusive } = request;
   const stored = durable && !exclusive;
   const refusal = reservedName("queue", request.queue) ??
@@ -147,21 +146,19 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
   const args = keptArguments(request);
   const id = stored ? host.nextQueueId() : 0;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: asker.user };
-  const failure = await store(
-    id === 0 ? [] : [() => host.save({ change: "declare-queue", queue })],
-  );
-  if (failure !== undefined) return failure;
-  host.saved(
-    host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined }),
-  );
-  return undefined;
+  return onceStored(stored ? [() => host.save({ change: "declare-queue", queue })] : [], () => {
+    host.saved(
+      host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined }),
+    );
+    return declared(host, name);
+  });
 }
 
 /**
  * Makes `user` the owner if the old one may no longer publish the queue's dead letters. They are
  * published with the owner's permissions, so they would otherwise stay blocked.
  */
-async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: Asker) {
+function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: Asker) {
   const found = host.queues.get(name);
   if (found === undefined || found.declaredBy === user || keepsOwners) return undefined;
   const { id, autoDelete, args, declaredBy } = found;
@@ -171,13 +168,14 @@ async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: 
     deadLettersLackTopic(host, found, declaredBy) && !deadLettersLackTopic(host, found, user);
   if (!passes) return undefined;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: user };
-  const failure = await storeAbout(
-    host,
-    found,
+  return onceStored(
     found.stored ? [() => host.save({ change: "declare-queue", queue })] : [],
+    () => {
+      found.declaredBy = user;
+      return declared(host, name);
+    },
+    (parts) => storeAbout(host, found, parts),
   );
-  if (failure === undefined) found.declaredBy = user;
-  return failure;
 }
 
 /** Whether the queue's dead letters go to `amq.topic`, and `user` may write none of them there. */

@@ -1,12 +1,18 @@
 import { Serial } from "../../platform/async/serial.ts";
 
+/** The part of a declaration or a binding that begins with a write to storage. */
+export class Write<T> {
+  constructor(readonly run: () => Promise<T>) {}
+}
+
 /** A declaration or a binding. Objects are named by their kind and name, as in `queue orders`. */
-export interface Addition {
+export interface Addition<T> {
   /** The object that it may create or change. */
   readonly object: string;
   /** The source of a binding. */
   readonly needs?: string;
-  mayWrite(): boolean;
+  /** Does all of it, or returns the write that it needs. That may be discarded, and this called again. */
+  attempt(): T | Write<T>;
 }
 
 /** Stands for the changes that can reach any object, such as deletions. */
@@ -18,8 +24,6 @@ const ANY = "";
  */
 export class Turns {
   readonly #inOrder = new Serial();
-  readonly #overtaking = new Serial();
-  #overtakers = 0;
   /** The number of unfinished changes of each object. */
   readonly #open = new Map<string, number>();
 
@@ -27,28 +31,32 @@ export class Turns {
   constructor(private readonly freePlaces: () => number) {}
 
   /** If no change is in progress, `change` starts at once. */
-  run<T>(change: () => T | Promise<T>, addition?: Addition): Promise<T> {
-    if (addition !== undefined && this.#mayOvertake(addition)) {
-      this.#overtakers++;
-      return this.#overtaking.run(change).finally(() => this.#overtakers--);
-    }
-    const object = addition?.object ?? ANY;
+  run<T>(change: () => T | Promise<T>, object = ANY): Promise<T> {
     this.#count(object, 1);
-    const outcome = this.#inOrder.run(() =>
-      this.#overtaking.idle ? change() : this.#overtaking.ended().then(change)
-    );
+    const outcome = this.#inOrder.run(change);
     const done = () => this.#count(object, -1);
     outcome.then(done, done);
     return outcome;
   }
 
-  ended(): Promise<unknown> {
-    return Promise.all([this.#inOrder.ended(), this.#overtaking.ended()]);
+  async add<T>(addition: Addition<T>): Promise<T> {
+    if (this.#mayOvertake(addition)) {
+      const outcome = addition.attempt();
+      if (!(outcome instanceof Write)) return outcome;
+    }
+    return await this.run(() => {
+      const outcome = addition.attempt();
+      return outcome instanceof Write ? outcome.run() : outcome;
+    }, addition.object);
   }
 
-  #mayOvertake({ object, needs = object, mayWrite }: Addition): boolean {
-    if (this.#inOrder.idle || this.freePlaces() < this.#overtakers + 2) return false;
-    return ![ANY, object, needs].some((each) => this.#open.has(each)) && !mayWrite();
+  ended(): Promise<unknown> {
+    return this.#inOrder.ended();
+  }
+
+  #mayOvertake({ object, needs = object }: Addition<unknown>): boolean {
+    if (this.#inOrder.idle || this.freePlaces() < 2) return false;
+    return ![ANY, object, needs].some((each) => this.#open.has(each));
   }
 
   #count(object: string, more: number): void {
