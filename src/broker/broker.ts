@@ -8,6 +8,7 @@ import {
   type LatestStore,
   type Provider,
   RETAINED,
+  roomForPublishes,
   StorageFailure,
   type StoreSpec,
 } from "../storage/contract.ts";
@@ -134,11 +135,9 @@ export class Broker {
     );
     this.shares = shares;
     this.groups = new ConsumerGroups(context, this.routes, shares, configuration.share);
-    const { maxMessageSize, maxHeaderBytes } = configuration.limits;
     const usableIn = (home: Provider) => {
       const maxBytes = configuration.storage.providers.get(home.name)?.maxBytes;
-      // A provider refuses publishes when only the room for one largest message is left.
-      return maxBytes && Math.max(1, maxBytes - maxMessageSize - maxHeaderBytes);
+      return maxBytes && roomForPublishes(maxBytes, configuration.limits);
     };
     const roomIn = (home: Provider) => new OptionalSpace(home, usableIn(home), context.clock);
     context.bursts.room.useStorage(

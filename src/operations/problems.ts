@@ -2,7 +2,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { memory } from "../platform/memory/account.ts";
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
 import { Recurrence } from "../platform/time/recurrence.ts";
-import type { FailedChecksums, Provider } from "../storage/contract.ts";
+import { type FailedChecksums, type Provider, roomForPublishes } from "../storage/contract.ts";
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/errors/damage.ts";
@@ -140,14 +140,12 @@ export class ProblemList {
     const { name } = provider;
     const { bytes, freeBytes = 0 } = provider.statistics();
     const most = this.configuration.storage.providers.get(name)?.maxBytes || Infinity;
-    const { maxMessageSize, maxHeaderBytes } = this.broker.context.limits;
     const used = bytes - freeBytes;
-    const ofRoom = Math.min(1, used / (most - maxMessageSize - maxHeaderBytes));
     const isNearlyFull = used > NEARLY_FULL * most;
-    if (isNearlyFull || ofRoom > NEARLY_REFUSING) {
-      const text = `Storage ${name} is ${
-        Math.floor(isNearlyFull ? 100 * used / most : 100 * ofRoom)
-      }% full`;
+    const room = roomForPublishes(most, this.broker.context.limits);
+    if (isNearlyFull || used > NEARLY_REFUSING * room) {
+      const text = `Storage ${name} is ${Math.floor(100 * used / most)}% full` +
+        (isNearlyFull ? "" : ", which is nearly all that publishes may use. Raise its max_bytes");
       yield { ...critical("storage", name, text), alert: { kind: "disk" } };
     }
     if (this.disks.folderOf(name) === undefined) return;

@@ -8,7 +8,7 @@ import type { Clock } from "../platform/time/clock.ts";
 import { behindLinks } from "../platform/files.ts";
 import type { Log, LogFields } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
-import type { Provider } from "../storage/contract.ts";
+import { type Provider, reserveOf } from "../storage/contract.ts";
 import type { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/postgresql_provider.ts";
 import { FileDirectory } from "../storage/snapshot/files/directory.ts";
@@ -58,8 +58,7 @@ export function makeProviders(
   configuration: Configuration,
   options: ProviderOptions,
 ): ReadonlyMap<string, Provider> {
-  const { maxMessageSize, maxHeaderBytes } = configuration.limits;
-  const reserveBytes = maxMessageSize + maxHeaderBytes;
+  const reserveBytes = reserveOf(configuration.limits);
   const used = providersInUse(configuration);
   const providers = new Map<string, Provider>();
   for (const [name, settings] of configuration.storage.providers) {

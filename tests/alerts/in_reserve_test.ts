@@ -15,3 +15,14 @@ Deno.test("S185 any number of alerts leaves half of the reserve", async () => {
   const share = (Deno.statSync(site.broker.database).size - Number(ceiling)) / Number(reserve);
   assert.ok(share > 0.3 && share <= 0.5, `${share}`);
 });
+
+Deno.test("a provider whose reserve is much of max_bytes is reported with its share of max_bytes", async () => {
+  await using site = await fullSite({
+    edit: (document) => document.broker.limits = { max_message_size: "512KiB" },
+  });
+  const { problems } = await site.get("overview/status");
+  assert.match(
+    problems.map(({ text }) => text).join("\n"),
+    /Storage store is 7\d% full, which is nearly all that publishes may use/,
+  );
+});

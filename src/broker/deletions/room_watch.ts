@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import type { ProviderConfiguration } from "../../config/configuration.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import type { Provider, WriteWatcher } from "../../storage/contract.ts";
+import { type Provider, roomForPublishes, type WriteWatcher } from "../../storage/contract.ts";
 import { freeSpaceOf } from "../../storage/sqlite/file/free_space.ts";
 import type { Context } from "../context.ts";
 
@@ -74,8 +74,7 @@ export class RoomWatch implements WriteWatcher {
   /** @param own the room below a channel's `max_bytes` */
   isShort(own?: BoundedRoom): boolean {
     const { bytes, freeBytes = 0, waitingBytes } = this.provider.statistics();
-    const { maxMessageSize, maxHeaderBytes } = this.context.limits;
-    const size = (this.settings.maxBytes ?? Infinity) - maxMessageSize - maxHeaderBytes;
+    const size = roomForPublishes(this.settings.maxBytes, this.context.limits);
     const spare = Math.min(
       beyondMargin({ size, free: size - bytes + freeBytes }),
       beyondMargin(this.#disk) + freeBytes,

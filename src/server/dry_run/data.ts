@@ -13,6 +13,7 @@ import { dryRunSnapshots } from "../../storage/snapshot/dry_run.ts";
 import { grantAccess } from "../../storage/sqlite/provider.ts";
 import { hasForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { isEmptied } from "../../storage/damage/files/log_file.ts";
+import { reserveOf } from "../../storage/contract/publish.ts";
 import { Unreadable } from "../../storage/contract/stored_data.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { demandFolders } from "../folders.ts";
@@ -109,7 +110,7 @@ async function dryRun(
   await using data = await openStored(provider);
   const explained = <T>(work: () => Promise<T>) =>
     Promise.try(work).catch((error) => Promise.reject(data.explain(error)));
-  const reserveBytes = limits.maxMessageSize + limits.maxHeaderBytes;
+  const reserveBytes = reserveOf(limits);
   await explained(() =>
     data.dryRun({
       stores,

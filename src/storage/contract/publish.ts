@@ -72,6 +72,21 @@ export type RecordRow =
     offset: Offset;
   };
 
+interface MessageLimits {
+  readonly maxMessageSize: number;
+  readonly maxHeaderBytes: number;
+}
+
+/** Returns the bytes within `max_bytes` that publishes may not use: the room for one largest message. */
+export function reserveOf(limits: MessageLimits): number {
+  return limits.maxMessageSize + limits.maxHeaderBytes;
+}
+
+/** Returns the bytes of a provider at which it refuses publishes. Without `max_bytes` that is Infinity. */
+export function roomForPublishes(maxBytes: number | undefined, limits: MessageLimits): number {
+  return Math.max(1, (maxBytes || Infinity) - reserveOf(limits));
+}
+
 /** What acknowledgements and deletions keep of even the smallest reserve. */
 const NEVER_FOR_ALERTS = 32 * 1024;
 
