@@ -307,7 +307,7 @@ export function helpText(command?: string): string {
     return `Usage: saguin ${usage(flag)}\n\n${table([flag, ...options])}${example}`;
   }
   const tasks = Object.entries(FLAGS_BY_TASK).map(([task, flags]) => `${task}:\n${table(flags)}`);
-  return `saguin is an MQTT broker.
+  return `saguin is an MQTT and AMQP broker that stores what it acknowledges.
 
 Without arguments, it listens on 127.0.0.1:1883 and keeps its data in ./saguin-data.
 
