@@ -388,7 +388,7 @@ async function run(
     } catch (thrown) {
       error = failure(thrown);
       on.stderr(`saguin: ${error}\n`);
-      if (!loaded.settings.complete && thrown instanceof CannotListen) {
+      if (!loaded.settings.complete && thrown instanceof CannotListen && thrown.isAboutPort) {
         on.stderr(
           "-p PORT chooses another port for MQTT, and SAGUIN_HTTP_PORT one for the page.\n",
         );

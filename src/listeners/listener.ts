@@ -134,13 +134,7 @@ export class Listener {
         this.#listener = this.#socket.listener;
       } else this.#listener = this.#bindFirst(configuration.address);
     } catch (error) {
-      const help = error instanceof Deno.errors.AddrInUse
-        ? "; stop what listens there, or write another address"
-        : "";
-      throw new CannotListen(
-        `${configuration.path}: cannot listen on ${where}: ${errorText(error)}${help}`,
-        { cause: error },
-      );
+      throw new CannotListen(configuration, where, error);
     }
   }
 

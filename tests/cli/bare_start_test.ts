@@ -70,6 +70,21 @@ Deno.test("without a file, the broker keeps sessions over a kill and a reload, w
   assert.deepEqual(await typed("./saguin --health", shell), { code: 0, output: "ok\n" });
 });
 
+Deno.test("another port is advised if the port is taken, and not if the machine lacks the address", async () => {
+  using place = folder();
+  using _ = Deno.listen({ hostname: "127.0.0.1", port: place.port });
+  const start = (address) =>
+    typed(`./saguin -p ${place.port}`, {
+      cwd: place.directory,
+      env: { SAGUIN_BIND: address, SAGUIN_USER: "anna", SAGUIN_PASSWORD: "hunter2" },
+    });
+  const [taken, absent] = await Promise.all([start("127.0.0.1"), start("192.0.2.1")]);
+  assert.deepEqual([taken.code, absent.code], [1, 1]);
+  assert.match(taken.output, /-p PORT chooses another port/);
+  assert.match(absent.output, /cannot listen on 192\.0\.2\.1:.*does not have that address/);
+  assert.doesNotMatch(absent.output, /another port/);
+});
+
 Deno.test("--health is 0 for a broker and a standby without an operations listener, and 1 for none", async () => {
   using place = folder();
   const shell = { cwd: place.directory };
