@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Turns, Write } from "../../src/amqp/declaring/turns.ts";
+import { DeferredWrite, Turns } from "../../src/amqp/declaring/turns.ts";
 import { sleep } from "../support/wait.ts";
 
 const adds = (object: string, writes = false, needs?: string) => ({ object, needs, writes });
@@ -18,10 +18,10 @@ for (
     const turns = new Turns(() => places);
     const order = [];
     const stall = () => sleep(0).then(() => order.push("stalled"));
-    if (stalled) turns.add({ ...stalled, attempt: () => new Write(stall) });
+    if (stalled) turns.add({ ...stalled, attempt: () => new DeferredWrite(stall) });
     else turns.run(stall);
     const apply = () => order.push("next");
-    turns.add({ ...next, attempt: () => next.writes ? new Write(apply) : apply() });
+    turns.add({ ...next, attempt: () => next.writes ? new DeferredWrite(apply) : apply() });
     await turns.ended();
     assert.deepEqual(order, overtakes ? ["next", "stalled"] : ["stalled", "next"]);
   });

@@ -12,7 +12,7 @@ import {
   noRoom,
   storeAbout,
 } from "./common.ts";
-import { Write } from "./turns.ts";
+import { DeferredWrite } from "./turns.ts";
 import { userOf } from "../owner.ts";
 
 export interface BindRequest {
@@ -43,7 +43,7 @@ export function bind(
     if (before.length === 0 && host.formerBindings.made(binding).length === 0) {
       return apply(host, binding, found);
     }
-    return new Write(async () => {
+    return new DeferredWrite(async () => {
       const failure = await storeAbout(host, destination, before);
       // A deletion of the source or destination during the write has also deleted the row.
       if (failure !== undefined || destination.deleted || exchange.deleted) return failure;

@@ -12,7 +12,7 @@ import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { AMQP_BYTES, AMQP_OBJECTS, NO_AMQP_MEMORY } from "../memory_use.ts";
-import { Write } from "./turns.ts";
+import { DeferredWrite } from "./turns.ts";
 
 /** An AMQP connection, or an operator using the management API, whose `user` is null. */
 export interface Asker {
@@ -129,6 +129,8 @@ export function onceStored<T>(
   parts: readonly StoredPart[],
   apply: () => T,
   write = store,
-): T | Write<T | AmqpRefusal> {
-  return parts.length === 0 ? apply() : new Write(async () => await write(parts) ?? apply());
+): T | DeferredWrite<T | AmqpRefusal> {
+  return parts.length === 0
+    ? apply()
+    : new DeferredWrite(async () => await write(parts) ?? apply());
 }

@@ -1,7 +1,7 @@
 import { Serial } from "../../platform/async/serial.ts";
 
 /** The part of a declaration or a binding that begins with a write to storage. */
-export class Write<T> {
+export class DeferredWrite<T> {
   constructor(readonly run: () => Promise<T>) {}
 }
 
@@ -12,7 +12,7 @@ export interface Addition<T> {
   /** The source of a binding. */
   readonly needs?: string;
   /** Does all of it, or returns the write that it needs. That may be discarded, and this called again. */
-  attempt(): T | Write<T>;
+  attempt(): T | DeferredWrite<T>;
 }
 
 /** Stands for the changes that can reach any object, such as deletions. */
@@ -42,11 +42,11 @@ export class Turns {
   async add<T>(addition: Addition<T>): Promise<T> {
     if (this.#mayOvertake(addition)) {
       const outcome = addition.attempt();
-      if (!(outcome instanceof Write)) return outcome;
+      if (!(outcome instanceof DeferredWrite)) return outcome;
     }
     return await this.run(() => {
       const outcome = addition.attempt();
-      return outcome instanceof Write ? outcome.run() : outcome;
+      return outcome instanceof DeferredWrite ? outcome.run() : outcome;
     }, addition.object);
   }
 
