@@ -26,3 +26,14 @@ for (
     assert.deepEqual(order, overtakes ? ["next", "stalled"] : ["stalled", "next"]);
   });
 }
+
+Deno.test("S430 an addition takes no place that an earlier one may need", async () => {
+  const turns = new Turns(() => 2);
+  const order = [];
+  for (const object of ["a", "b"]) {
+    const write = () => sleep(0).then(() => order.push(object));
+    turns.add({ object, attempt: () => new DeferredWrite(write) });
+  }
+  await turns.add({ object: "c", attempt: () => order.push("c") });
+  assert.deepEqual(order, ["a", "b", "c"]);
+});

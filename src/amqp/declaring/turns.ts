@@ -26,8 +26,9 @@ export class Turns {
   readonly #inOrder = new Serial();
   /** The number of unfinished changes of each object. */
   readonly #open = new Map<string, number>();
+  #unfinished = 0;
 
-  /** @param freePlaces how many more objects the limits allow. The stalled change may need one. */
+  /** @param freePlaces how many more objects the limits allow. Each unfinished change may need one. */
   constructor(private readonly freePlaces: () => number) {}
 
   /** If no change is in progress, `change` starts at once. */
@@ -55,11 +56,12 @@ export class Turns {
   }
 
   #mayOvertake({ object, needs = object }: Addition<unknown>): boolean {
-    if (this.#inOrder.idle || this.freePlaces() < 2) return false;
+    if (this.#inOrder.idle || this.freePlaces() <= this.#unfinished) return false;
     return ![ANY, object, needs].some((each) => this.#open.has(each));
   }
 
   #count(object: string, more: number): void {
+    this.#unfinished += more;
     const count = (this.#open.get(object) ?? 0) + more;
     if (count === 0) this.#open.delete(object);
     else this.#open.set(object, count);
