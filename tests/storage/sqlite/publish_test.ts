@@ -300,6 +300,28 @@ Deno.test("a database with max_bytes reports its size after each large publish",
     }, { maxBytes: 8 * 1024 * 1024 })
   ));
 
+Deno.test("a database with max_bytes reports the space that any deletion frees at once", () =>
+  inTempDir((file) =>
+    withProvider(file, SPECS, async ({ provider }) => {
+      const used = () => provider.statistics().bytes - provider.statistics().freeBytes;
+      const large = message("t", new Uint8Array(500_000));
+      const retain = (message) =>
+        publish(provider, { kind: "retain", store: provider.latest("state"), message, offset: 0 });
+      const job = { kind: "enqueue", store: provider.queue("jobs"), message: large, offset: 0 };
+      for (
+        const [store, remove] of [
+          [() => retain(large), () => retain(message("t", ""))],
+          [() => publish(provider, job), () => job.store.discard(job.offset)],
+        ]
+      ) {
+        assert.equal(await store(), undefined);
+        assert.ok(used() > 500_000);
+        await remove();
+        assert.ok(used() < 500_000, `${used()} bytes`);
+      }
+    }, { maxBytes: 8 * 1024 * 1024 })
+  ));
+
 Deno.test("S185 publishes do not get the pages that alerts have freed in the reserve", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {

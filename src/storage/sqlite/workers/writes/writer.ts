@@ -95,9 +95,6 @@ const TRANSACTIONS_PER_MEASURE = 16;
  */
 const BYTES_PER_MEASURE = 32 * 1024;
 
-/** The writes that can delete many records at once. */
-const FREEING_WRITES = new Set(["trimRecords", "removeRecords", "eraseRecords", "trimIngested"]);
-
 /**
  * A batch of publishes below this size fits in SQLite's page cache, so nothing is written to disk
  * before COMMIT. SQLite reports the same "full" error for a full disk and for a database at its
@@ -157,6 +154,7 @@ export class SqliteWriter {
   #untilMeasure = 0;
   #unmeasuredBytes = 0;
   #bounded = false;
+  #usedPages = 0;
   /** True from a transaction in which a read has failed until the end of its repetition. */
   #repeatsRead = false;
 
@@ -472,8 +470,6 @@ export class SqliteWriter {
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
     const outcomes = this.#together(writes, yields, true, touched);
-    // The broker must learn at once about freed space, because no further write may follow.
-    if (this.#bounded && writes.some(({ op }) => FREEING_WRITES.has(op))) this.#untilMeasure = 0;
     return { outcomes, counters: countersOf(touched), sizes: this.#sizesIfDue() };
   }
 
@@ -575,10 +571,13 @@ export class SqliteWriter {
 
   #sizesIfDue(publishedBytes = 0): Sizes | undefined {
     if (this.#bounded) this.#unmeasuredBytes += publishedBytes;
-    if (--this.#untilMeasure > 0 && this.#unmeasuredBytes < BYTES_PER_MEASURE) return undefined;
-    this.#unmeasuredBytes = 0;
-    this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
+    const isDue = --this.#untilMeasure <= 0 || this.#unmeasuredBytes >= BYTES_PER_MEASURE;
     try {
+      // The broker must learn at once about freed space, because no further write may follow.
+      const hasFreed = this.#bounded && repeatingFailedRead(() => this.#hasFreedPages());
+      if (!isDue && !hasFreed) return undefined;
+      this.#unmeasuredBytes = 0;
+      this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
       return repeatingFailedRead(() => this.#sizes());
     } catch (error) {
       // The transaction is committed, so it must neither fail nor be repeated.
@@ -586,10 +585,20 @@ export class SqliteWriter {
     }
   }
 
+  #hasFreedPages(): boolean {
+    const before = this.#usedPages;
+    this.#usedPages = this.#count("page_count") - this.#count("freelist_count");
+    return this.#usedPages < before;
+  }
+
+  #count(name: string): number {
+    return Number(pragma(this.#database, name)[name]);
+  }
+
   #sizes(): Sizes {
     return {
-      pages: Number(pragma(this.#database, "page_count").page_count),
-      freePages: Number(pragma(this.#database, "freelist_count").freelist_count),
+      pages: this.#count("page_count"),
+      freePages: this.#count("freelist_count"),
       logFrames: Number(pragma(this.#database, "wal_checkpoint(NOOP)").log),
     };
   }
