@@ -66,6 +66,12 @@ Deno.test("a full disk refuses publishes, loses nothing that was acknowledged, a
   assert.deepEqual([...new Set(codes.filter((code) => code !== 0))], [0x97]);
   await broker.line(SAID);
   assert.ok(await errors() > 0);
+  // The session is written into the disk's reserve, which does not end the outage.
+  using _ = await WireClient.connected(broker.port, {
+    clientId: "app",
+    level: 4,
+    cleanStart: false,
+  });
   await publish(client, 5, 200).then((more) =>
     acknowledged += more.filter((code) => code === 0).length
   );

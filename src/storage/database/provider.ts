@@ -106,6 +106,8 @@ export function makeStores(
   return { ...deps, stores, states, restamping, sessions, amqp, ingest };
 }
 
+const SAME_OUTAGE_MS = 60_000;
+
 /**
  * The base class of the SQLite and PostgreSQL storage providers. Subclasses supply the connections
  * and SQL statements.
@@ -118,6 +120,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
   failing = false;
+  #lastFailure = { at: -Infinity, publishes: 0 };
   refusedWrites = 0;
   writeWatcher: WriteWatcher | undefined;
   readonly #additions = new Serial();
@@ -125,7 +128,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   readonly pulledBack: PulledBackPosition[] = [];
   readonly garbled = new GarbledStates();
 
-  constructor(readonly name: string, readonly log: Log) {}
+  constructor(readonly name: string, readonly log: Log, private readonly clock: Clock) {}
 
   abstract open(stores: readonly StoreSpec[]): Promise<void>;
   abstract close(): Promise<void>;
@@ -236,11 +239,19 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     return this.opened().writes.write("maintenance", { op: "dropTable", table, rollups });
   }
 
-  /** Only the first of consecutive failures is logged. */
+  /**
+   * Only the first failure of an outage is logged. A full disk still takes small writes in its reserve,
+   * so those end the outage only if no failure follows soon. A stored publish ends it at once.
+   */
   protected notWritten(text: string): void {
     this.failures++;
-    if (this.failing) return;
+    const last = this.#lastFailure;
+    const now = { at: this.clock.monotonic(), publishes: this.deps?.writes.entries ?? 0 };
+    const goesOn = this.failing ||
+      now.publishes === last.publishes && now.at - last.at < SAME_OUTAGE_MS;
+    this.#lastFailure = now;
     this.failing = true;
+    if (goesOn) return;
     this.log.error("storage cannot be written; what is published to it is refused", {
       provider: this.name,
       error: text,

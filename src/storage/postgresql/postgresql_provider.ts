@@ -116,7 +116,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   #closing: Promise<void> | undefined;
 
   constructor(private readonly options: PostgresqlProviderOptions) {
-    super(options.name, options.log);
+    super(options.name, options.log, options.clock);
     this.#place = placeOf(options);
     this.#session = {
       silenceMs: options.statementTimeoutMs + options.leaseMs,

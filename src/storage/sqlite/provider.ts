@@ -134,7 +134,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly hurry?: () => void;
 
   constructor(private readonly options: SqliteProviderOptions) {
-    super(options.name, options.log);
+    super(options.name, options.log, options.clock);
     this.#failedChecksums = new ChecksumFailures(options.name, options.log);
     this.#threads = new Threads(
       options,
