@@ -49,7 +49,6 @@ export const IMPORTED_AT_START = [
   "src/cli/storage/migrate_postgresql.ts",
   "src/notices.ts",
   "src/operations/v1/users/run_time_users.ts",
-  "src/server/banner.ts",
   "src/server/services/amqp.ts",
   "src/server/services/backups.ts",
   "src/server/services/http.ts",
