@@ -18,8 +18,11 @@ export function waitingForRestart(inForce: Settings, now: Settings): string[] {
  * for `1m`. Routes are named by their tables, since a removal changes the numbers of the others.
  * A table that has left the page's file does not count, since the page says when it stops.
  */
-export function changedByRestart(inForce: Settings, now: Settings): string[] {
-  const waiting = waitingForRestart(inForce, now);
+export function changedByRestart(
+  inForce: Settings,
+  now: Settings,
+  waiting: readonly string[] = waitingForRestart(inForce, now),
+): string[] {
   if (waiting.length === 0) return [];
   const [before, after] = [values(inForce), values(now)];
   const keys = waiting.filter((path) =>

@@ -46,14 +46,14 @@ export interface RunningSettings {
 
 /**
  * Reads everything first, and applies the changes only if all of them are valid. It updates
- * `running`, and returns false if nothing was reloaded.
+ * `running`, and returns the keys that wait for a restart, or undefined if nothing was reloaded.
  */
 export async function reload(
   running: RunningSettings,
   room: ReloadRoom,
   parts: readonly Prepare[],
   log: Log,
-): Promise<boolean> {
+): Promise<readonly string[] | undefined> {
   const { file } = running.inForce.configuration;
   const options = {
     overrides: running.inForce.settings.overrides,
@@ -70,19 +70,19 @@ export async function reload(
     }
   } catch (error) {
     log.error("nothing was reloaded", { error: errorText(error) });
-    return false;
+    return undefined;
   }
   if ("findings" in loading) {
     for (const { file: at, placedText: finding } of loading.faults) {
       log.error("the configuration is invalid", { file, finding, ...at !== file && { in: at } });
     }
     log.error("nothing was reloaded: the configuration is invalid", { file });
-    return false;
+    return undefined;
   }
   // A failed copy leaves an empty file, and that file would remove every bridge.
   if (loading.settings.emptyFile && !running.inForce.settings.emptyFile) {
     log.error("nothing was reloaded", { error: `${file} is empty` });
-    return false;
+    return undefined;
   }
   const old = running.inForce.configuration;
   const now = loading.configuration;
@@ -94,21 +94,25 @@ export async function reload(
   const settings = settingsInForce(running.inForce, loading, { ...room, heldTables });
   const next = resolve(settings, file);
   await pace.yieldIfDue();
+  // These comparisons come first, so that they do not lengthen the pause in which the changes apply.
+  const applied = changedKeys(running.inForce.settings, settings);
+  await pace.yieldIfDue();
+  const waiting = waitingForRestart(settings, loading.settings);
+  await pace.yieldIfDue();
   const changes: PreparedReload[] = [];
   try {
     for (const prepare of parts) changes.push(await prepare(loading.configuration, next));
     for (const change of changes) await change.open?.();
   } catch (error) {
     log.error("nothing was reloaded", { error: now.files.hideNames(errorText(error), old.files) });
-    return false;
+    return undefined;
   }
   const before = running.inForce;
   running.inForce = { settings, configuration: next };
   running.written = loading.settings;
   for (const change of changes) change.apply();
   await Promise.all(changes.map((change) => change.enforce?.(log)));
-  logReloaded(log, file, changedKeys(before.settings, settings));
-  const waiting = waitingForRestart(settings, loading.settings);
+  logReloaded(log, file, applied);
   if (waiting.length > 0) {
     log.warn("what the file says otherwise than at the start waits for a restart", {
       keys: waiting.length,
@@ -118,7 +122,7 @@ export async function reload(
   }
   logRetention(log, settings, before.settings);
   for (const change of changes) change.report(log);
-  return true;
+  return waiting;
 }
 
 /** Operators search for the first message, so it stays wherever it is not wrong about this reload. */

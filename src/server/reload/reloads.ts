@@ -72,15 +72,15 @@ export class Reloads implements RunningSettings, EditsStore {
   /** Returns false if nothing was reloaded. */
   reload(...first: readonly Prepare[]): Promise<boolean> {
     return this.#turn.run(async () => {
-      const isReloaded = await reload(this, this.room, [...first, ...this.parts.all], this.log);
-      if (!isReloaded) return false;
-      await Promise.all([this.#changed(), this.parts.files?.()?.reloaded(this.written)]);
+      const waiting = await reload(this, this.room, [...first, ...this.parts.all], this.log);
+      if (waiting === undefined) return false;
+      await Promise.all([this.#changed(waiting), this.parts.files?.()?.reloaded(this.written)]);
       return true;
     });
   }
 
-  #changed(): Promise<void> {
-    this.#restart.update(this.inForce.settings, this.written);
+  #changed(waiting?: readonly string[]): Promise<void> {
+    this.#restart.update(this.inForce.settings, this.written, waiting);
     return this.#updateCopy();
   }
 

@@ -16,10 +16,11 @@ export class RestartWait {
 
   constructor(private readonly clock: Clock) {}
 
-  update(inForce: Settings, written: Settings): void {
+  /** @param waiting the result of `waitingForRestart`, if the caller has it */
+  update(inForce: Settings, written: Settings, waiting?: readonly string[]): void {
     const now = this.clock.monotonic();
     this.#since = new Map(
-      changedByRestart(inForce, written).map((key) => [key, this.#since.get(key) ?? now]),
+      changedByRestart(inForce, written, waiting).map((key) => [key, this.#since.get(key) ?? now]),
     );
   }
 
