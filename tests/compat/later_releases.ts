@@ -32,6 +32,13 @@ export function withHistory(file: string, specifier: string): Exception {
   };
 }
 
+export const CURRENT_GATEWAYS: Exception = {
+  file: "bridge/gateways.ts",
+  reason: "the number of the version",
+  detail: "A simulated gateway has its centre's version, unless a test gives it an old one.",
+  replace: [["../../src/version.ts", import.meta.resolve("../../src/version.ts")]],
+};
+
 export function withVersion(released: string): Exception {
   return {
     file: "../README.md",

@@ -1,6 +1,7 @@
 /** What differs between the tests of release 1c7a1f63 and today's executable. */
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
 import {
+  CURRENT_GATEWAYS,
   KILLED_CONVERSION,
   LATER_EXCEPTIONS,
   LATER_NOT_BLACK_BOX,
@@ -35,6 +36,7 @@ export const RELEASE_1C7A1F63: Release = {
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...PICKED_STATES,
     withVersion("0.6.0"),
+    CURRENT_GATEWAYS,
     KILLED_CONVERSION,
     STARTED_FROM_SOURCE,
     {

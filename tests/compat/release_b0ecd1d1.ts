@@ -2,6 +2,7 @@
 import { SLOW_RABBITMQ } from "./exception.ts";
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
 import {
+  CURRENT_GATEWAYS,
   KILLED_CONVERSION_WITHOUT_LINE,
   LATER_EXCEPTIONS,
   LATER_NOT_BLACK_BOX,
@@ -34,6 +35,7 @@ export const RELEASE_B0ECD1D1: Release = {
     KILLED_CONVERSION_WITHOUT_LINE,
     ...PICKED_STATES,
     withVersion("0.7.0"),
+    CURRENT_GATEWAYS,
     STARTED_FROM_SOURCE,
     withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),
     withHistory("crash/redelivered.ts", "../compat/release.ts"),
