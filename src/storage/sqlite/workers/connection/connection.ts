@@ -279,6 +279,11 @@ export function pragma(database: DatabaseSync, text: string): Record<string, unk
   return cached(database, `PRAGMA ${text}`).get() ?? {};
 }
 
+/** Reads a pragma whose value is one number, such as `page_count`. */
+export function pragmaNumber(database: DatabaseSync, name: string): number {
+  return Number(pragma(database, name)[name]);
+}
+
 export type Statements<Texts> = { readonly [Name in keyof Texts]: StatementSync };
 
 export function prepareAll<Texts extends Readonly<Record<string, string>>>(

@@ -4,7 +4,7 @@ import { SEGMENT_RECORDS } from "../../../index/segment.ts";
 import { SQLITE_NOTADB, sqliteCode } from "../../errors/result_codes.ts";
 import { type Message, recordSize } from "../../../record.ts";
 import { BOUNDED_PAGE_SIZE, PAGE_SIZE } from "../../file/page_size.ts";
-import { isFull, openForWriting, openWaiting, pragma, sizeOf } from "./connection.ts";
+import { isFull, openForWriting, openWaiting, pragma, pragmaNumber, sizeOf } from "./connection.ts";
 import type { Opened, OpenWriter, Say } from "../../messaging/file_messages.ts";
 import type { AddedStores } from "../../../database/requests/messages.ts";
 import { parseHeaders } from "../../../database/columns/message_text.ts";
@@ -61,15 +61,15 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     const byDefault = request.maxBytes === undefined ? PAGE_SIZE : BOUNDED_PAGE_SIZE;
     database = openForWriting(filePath, request.pageSize ?? byDefault);
     if (isNew) createSchema(database, request.revision, request.now);
-    const pageSize = Number(pragma(database, "page_size").page_size);
+    const pageSize = pragmaNumber(database, "page_size");
     const ceiling = ceilingOf(request, pageSize);
     const channels = upgradeAndLoad(database, request, say);
     const restoredPositions = restoreGarbledPositions(database, say);
     const opened: Opened = {
       ...contentsOf(database, channels, request.stores),
       pageSize,
-      pages: Number(pragma(database, "page_count").page_count),
-      freePages: Number(pragma(database, "freelist_count").freelist_count),
+      pages: pragmaNumber(database, "page_count"),
+      freePages: pragmaNumber(database, "freelist_count"),
       ceiling,
       restoredPositions,
       repairedProgress: unlessDamaged(() => repairProgress(database!).length, () => 0),
@@ -91,7 +91,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
 export function dropIgnoredCommits(database: DatabaseSync, filePath: string): void {
   const version = () => pragma(database, "data_version").data_version;
   const before = version();
-  const pageSize = Number(pragma(database, "page_size").page_size);
+  const pageSize = pragmaNumber(database, "page_size");
   const frames = Number(pragma(database, "wal_checkpoint(NOOP)").log);
   atomically(database, () => {
     // SQLite counts the frames only outside a transaction, so another program may have added some.
@@ -215,7 +215,7 @@ export function indexRecords(database: DatabaseSync, channels: StoredChannels, s
 }
 
 function freeBytes(database: DatabaseSync): number {
-  const count = (name: string) => Number(pragma(database, name)[name]);
+  const count = (name: string) => pragmaNumber(database, name);
   return (count("max_page_count") - count("page_count") + count("freelist_count")) *
     count("page_size");
 }

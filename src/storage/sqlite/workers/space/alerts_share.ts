@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { SQLITE_FULL } from "../../errors/result_codes.ts";
-import { pragma } from "../connection/connection.ts";
+import { pragmaNumber } from "../connection/connection.ts";
 
 const AT_BOUND = Object.assign(new Error("only the alerts' pages are free"), {
   errcode: SQLITE_FULL,
@@ -26,7 +26,7 @@ export class AlertsShare {
   ) {}
 
   beforeAlerts(): void {
-    const pages = Math.max(this.ceiling, this.#count("page_count"));
+    const pages = Math.max(this.ceiling, pragmaNumber(this.database, "page_count"));
     this.#forPublishes = Math.min(this.#forPublishes, pages);
   }
 
@@ -41,10 +41,7 @@ export class AlertsShare {
   }
 
   get #used(): number {
-    return this.#count("page_count") - this.#count("freelist_count");
-  }
-
-  #count(name: string): number {
-    return Number(pragma(this.database, name)[name]);
+    return pragmaNumber(this.database, "page_count") -
+      pragmaNumber(this.database, "freelist_count");
   }
 }

@@ -14,6 +14,7 @@ import {
   isFull,
   LOG_KEPT_BYTES,
   pragma,
+  pragmaNumber,
   sizeOf,
 } from "../connection/connection.ts";
 import { ReserveFile } from "./reserve_file.ts";
@@ -138,7 +139,7 @@ export class DiskSpace {
     private readonly say: Say,
   ) {
     this.#reserve = new ReserveFile(filePath);
-    this.#pageSize = this.#count("page_size");
+    this.#pageSize = pragmaNumber(this.database, "page_size");
   }
 
   start(low: boolean): void {
@@ -257,10 +258,6 @@ export class DiskSpace {
     }
   }
 
-  #count(name: string): number {
-    return Number(pragma(this.database, name)[name]);
-  }
-
   #usable({ available, forRoot }: FreeSpace): number {
     if (forRoot === 0) return available;
     this.#denied ??= Deno.uid() === 0 ? 0 : Infinity;
@@ -279,7 +276,10 @@ export class DiskSpace {
 
   /** Returns the number of bytes by which the next checkpoint will grow the database file. */
   #growth(): number {
-    return Math.max(0, this.#count("page_count") * this.#pageSize - sizeOf(this.filePath));
+    return Math.max(
+      0,
+      pragmaNumber(this.database, "page_count") * this.#pageSize - sizeOf(this.filePath),
+    );
   }
 
   #measure(): void {

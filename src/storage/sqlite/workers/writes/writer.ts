@@ -9,6 +9,7 @@ import {
   failureOf,
   isFull,
   pragma,
+  pragmaNumber,
 } from "../connection/connection.ts";
 import { withTakenOffsetAsDamage } from "../bookkeeping/counters.ts";
 import { AlertsShare } from "../space/alerts_share.ts";
@@ -32,6 +33,7 @@ import type { Opened, OpenWriter, Say, WriterRequest } from "../../messaging/fil
 import { IngestRows } from "../../tables/rows.ts";
 import { createIngestTables, incompleteTables } from "../../tables/schema.ts";
 import { LogRoom } from "../space/log_room.ts";
+import { SizeMeter } from "../space/size_meter.ts";
 import {
   addStores,
   dropIgnoredCommits,
@@ -87,14 +89,6 @@ const ROOM_FOR_WRITES = 64 * 1024;
  */
 const RESET_TIMEOUT_MS = 50;
 
-const TRANSACTIONS_PER_MEASURE = 16;
-
-/**
- * A database with `max_bytes` is also measured after this many published bytes. The broker uses the
- * size to decide whether a bridge may buffer more messages, so the size must be recent.
- */
-const BYTES_PER_MEASURE = 32 * 1024;
-
 /**
  * A batch of publishes below this size fits in SQLite's page cache, so nothing is written to disk
  * before COMMIT. SQLite reports the same "full" error for a full disk and for a database at its
@@ -148,13 +142,10 @@ export class SqliteWriter {
   #logRoom!: LogRoom;
   #disk!: DiskSpace;
   #alertsShare!: AlertsShare;
+  #sizes!: SizeMeter;
   #pageSize = 0;
   /** The offsets of the broadcasts that the current request has deleted to make space. */
   #evicted: number[] = [];
-  #untilMeasure = 0;
-  #unmeasuredBytes = 0;
-  #bounded = false;
-  #usedPages = 0;
   /** True from a transaction in which a read has failed until the end of its repetition. */
   #repeatsRead = false;
 
@@ -263,7 +254,6 @@ export class SqliteWriter {
     }
     // The page limit applies only from here on, because a file at `max_bytes` must still be able to
     // upgrade.
-    this.#bounded = opened.ceiling !== undefined;
     this.#transactions = new SqliteTransactions(
       database,
       opened.ceiling,
@@ -271,6 +261,7 @@ export class SqliteWriter {
       () => this.say("another program holds the write lock; publishes wait for it", {}),
       request.lockedOut && new Int32Array(request.lockedOut),
     );
+    this.#sizes = new SizeMeter(database, opened.ceiling !== undefined);
     this.#alertsShare = new AlertsShare(
       database,
       opened.ceiling?.publish ?? Infinity,
@@ -305,7 +296,7 @@ export class SqliteWriter {
         this.#rows.flush();
         this.#alertsShare.afterPublishes(mostPages);
         this.#commit(touched, bytes);
-        return { offsets, counters: countersOf(touched), sizes: this.#sizesIfDue(bytes) };
+        return { offsets, counters: countersOf(touched), sizes: this.#sizes.ifDue(bytes) };
       } catch (error) {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
@@ -449,8 +440,8 @@ export class SqliteWriter {
    */
   #couldReach(bound: number | undefined, bytes: number): boolean {
     if (bound === undefined) return false;
-    const pages = repeatingFailedRead(() => pragma(this.#database, "page_count").page_count);
-    const left = (bound - Number(pages)) * this.#pageSize;
+    const pages = repeatingFailedRead(() => pragmaNumber(this.#database, "page_count"));
+    const left = (bound - pages) * this.#pageSize;
     return left <= NEAR_BOUND_BYTES + (bytes < Infinity ? 4 * bytes : 0);
   }
 
@@ -470,7 +461,7 @@ export class SqliteWriter {
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
     const outcomes = this.#together(writes, yields, true, touched);
-    return { outcomes, counters: countersOf(touched), sizes: this.#sizesIfDue() };
+    return { outcomes, counters: countersOf(touched), sizes: this.#sizes.ifDue() };
   }
 
   /**
@@ -569,40 +560,6 @@ export class SqliteWriter {
       ran >= SHORTEST_SESSION_TURN_MS && Atomics.load(this.#publishWaits, 0) !== 0;
   }
 
-  #sizesIfDue(publishedBytes = 0): Sizes | undefined {
-    if (this.#bounded) this.#unmeasuredBytes += publishedBytes;
-    const isDue = --this.#untilMeasure <= 0 || this.#unmeasuredBytes >= BYTES_PER_MEASURE;
-    try {
-      // The broker must learn at once about freed space, because no further write may follow.
-      const hasFreed = this.#bounded && repeatingFailedRead(() => this.#hasFreedPages());
-      if (!isDue && !hasFreed) return undefined;
-      this.#unmeasuredBytes = 0;
-      this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
-      return repeatingFailedRead(() => this.#sizes());
-    } catch (error) {
-      // The transaction is committed, so it must neither fail nor be repeated.
-      if (!mayPass(error)) throw error;
-    }
-  }
-
-  #hasFreedPages(): boolean {
-    const before = this.#usedPages;
-    this.#usedPages = this.#count("page_count") - this.#count("freelist_count");
-    return this.#usedPages < before;
-  }
-
-  #count(name: string): number {
-    return Number(pragma(this.#database, name)[name]);
-  }
-
-  #sizes(): Sizes {
-    return {
-      pages: this.#count("page_count"),
-      freePages: this.#count("freelist_count"),
-      logFrames: Number(pragma(this.#database, "wal_checkpoint(NOOP)").log),
-    };
-  }
-
   /**
    * Checkpoints the rest of the write-ahead log, so that the next commit writes at the beginning of
    * the log.
@@ -611,7 +568,7 @@ export class SqliteWriter {
     pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);
     try {
       const reset = this.#checkpoint("RESTART");
-      return { ...this.#sizes(), reset };
+      return { ...this.#sizes.now(), reset };
     } finally {
       pragma(this.#database, `busy_timeout=${BUSY_TIMEOUT_MS}`);
     }

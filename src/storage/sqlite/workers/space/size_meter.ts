@@ -1,0 +1,55 @@
+import type { DatabaseSync } from "node:sqlite";
+import type { Sizes } from "../../../database/requests/messages.ts";
+import { repeatingFailedRead } from "../../errors/damage.ts";
+import { mayPass } from "../../errors/result_codes.ts";
+import { pragma, pragmaNumber } from "../connection/connection.ts";
+
+const TRANSACTIONS_PER_MEASURE = 16;
+
+/**
+ * A database with `max_bytes` is also measured after this many published bytes. The broker uses the
+ * size to decide whether a bridge may buffer more messages, so the size must be recent.
+ */
+const BYTES_PER_MEASURE = 32 * 1024;
+
+/** Measures the database and its log, and decides after which transactions that is needed. */
+export class SizeMeter {
+  #untilMeasure = 0;
+  #unmeasuredBytes = 0;
+  #freePages = 0;
+
+  /** @param bounded whether the database has `max_bytes` */
+  constructor(private readonly database: DatabaseSync, private readonly bounded: boolean) {}
+
+  /** Call it after each transaction. */
+  ifDue(publishedBytes = 0): Sizes | undefined {
+    if (this.bounded) this.#unmeasuredBytes += publishedBytes;
+    const isDue = --this.#untilMeasure <= 0 || this.#unmeasuredBytes >= BYTES_PER_MEASURE;
+    try {
+      // The broker must learn at once about freed space, because no further write may follow.
+      const hasFreed = this.bounded && repeatingFailedRead(() => this.#hasFreedPages());
+      if (!isDue && !hasFreed) return undefined;
+      this.#unmeasuredBytes = 0;
+      this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
+      return repeatingFailedRead(() => this.now());
+    } catch (error) {
+      // The transaction is committed, so it must neither fail nor be repeated.
+      if (!mayPass(error)) throw error;
+    }
+  }
+
+  now(): Sizes {
+    return {
+      pages: pragmaNumber(this.database, "page_count"),
+      freePages: pragmaNumber(this.database, "freelist_count"),
+      logFrames: Number(pragma(this.database, "wal_checkpoint(NOOP)").log),
+    };
+  }
+
+  /** The file never shrinks, so every freed page goes to the free list. */
+  #hasFreedPages(): boolean {
+    const before = this.#freePages;
+    this.#freePages = pragmaNumber(this.database, "freelist_count");
+    return this.#freePages > before;
+  }
+}
