@@ -19,7 +19,10 @@ const SHARED_METHODS = "It sends the same through the methods of ProcessRig and 
 
 export const RELEASE_B0ECD1D1: Release = {
   commit: "b0ecd1d1",
-  notBlackBox: LATER_NOT_BLACK_BOX,
+  notBlackBox: {
+    ...LATER_NOT_BLACK_BOX,
+    "wire/memory/repetition_test.ts": "It probes the release's own source, and fails on that.",
+  },
   rewrittenHelpers: {
     "support/broker_process.ts": "It has further methods, which restart and reload.",
     "support/shell_broker.ts": "A command's time can begin later.",

@@ -9,6 +9,7 @@ import { descriptorsOf, POLLED, privateBytes, type Site, startSite } from "../..
 import { servers } from "../../support/tls_listeners.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
+import { heldStatements } from "./probe/statements.ts";
 
 /** Each minute on the broker's clocks runs its sweeps and rollups, and owes one request of each kind. */
 const MINUTES = 2_000;
@@ -129,7 +130,7 @@ Deno.test("periodic jobs and requests leave no statement, descriptor, timer or m
       await site.fetched(probe, "/minute");
     }
     return {
-      statements: Deno.readTextFileSync(statementsFile).split("\n"),
+      statements: heldStatements(statementsFile),
       mebibytesWithGarbage: Math.round(privateBytes(broker.pid) / MIB),
       timers: Number(await site.fetched(probe, "/clean")),
       descriptors: descriptorsOf(broker.pid),
@@ -139,9 +140,8 @@ Deno.test("periodic jobs and requests leave no statement, descriptor, timer or m
   const before = await runUntil(WARM_UP_MINUTES);
   const after = await runUntil(MINUTES);
 
-  const prepared = after.statements.slice(before.statements.length - 1, -1);
   const added = {
-    statements: prepared.length,
+    statements: after.statements.length - before.statements.length,
     descriptors: after.descriptors - before.descriptors,
     timers: after.timers - before.timers,
     mebibytesWithGarbage: after.mebibytesWithGarbage - before.mebibytesWithGarbage,
@@ -156,7 +156,8 @@ Deno.test("periodic jobs and requests leave no statement, descriptor, timer or m
     mebibytesWithGarbage: 128,
   };
   const exceeded = Object.entries(added).filter(([name, n]) => n > most[name as keyof typeof most]);
-  assert.deepEqual(exceeded, [], `${JSON.stringify(added)}; last prepared: ${prepared.slice(-5)}`);
+  const last = after.statements.slice(-5);
+  assert.deepEqual(exceeded, [], `${JSON.stringify(added)}; last prepared: ${last}`);
   assert.ok(before.statements.length > 1 && before.timers > 0, "the probe counts");
   assert.ok(site.hooked.records > MINUTES / 2, "the webhook has worked");
   assert.ok(broker.lines.filter((line) => line.includes("made a backup")).length > 1);
