@@ -126,5 +126,10 @@ export const LATER_EXCEPTIONS: readonly Exception[] = [
   fewer("crash/snapshots_test.ts", "ROUNDS", "8", "3"),
   fewer("interop/postgresql/takeover_test.ts", "KILLS", "5", "2"),
   fewer("model/process_test.ts", "SEEDS", "2", "1"),
-  fewer("wire/malformed_streams_test.ts", "STREAMS", "10_000", "2_000"),
+  {
+    file: "wire/malformed_streams_test.ts",
+    reason: "fewer rounds",
+    detail: "A fifth of the streams is played, still with a round trip for every hundred.",
+    replace: [["const STREAMS = 10_000", "const STREAMS = 2_000"], ["trips > 100", "trips > 20"]],
+  },
 ];
