@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { ErasedFilters } from "../../src/broker/peers/erased_filters.ts";
+import { randomIds } from "../../src/platform/ids.ts";
 import { matches } from "../../src/topics/filter.ts";
 import { HOUR, InProcessServer, rulesOf } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -120,6 +121,35 @@ Deno.test("D18.83 a deleted value comes back, but does not outlast a newer one",
     "state/b=only",
     "state/c=own",
   ]);
+});
+
+Deno.test("D18.83 a deleted value comes back although the time in its id is not that of its receipt", async () => {
+  await using centre = await BridgeSite.start({ actions: true });
+  const up = to(centre, [
+    forward("out", "log/value/#", { topic: "state/$#" }),
+    forward("out", "log/retained/#", { topic: "plain/$#" }),
+  ]);
+  await using gateway = await BridgeSite.start({ actions: true, bridges: { up } });
+  // A publisher's own id is older. So is the gateway's, if it is busy or its clock is set afterwards.
+  const ids = randomIds(() => Date.now() - 1_000);
+  const messages = ["log/value/a", "log/value/b", "log/retained/a", "log/retained/b"].map((
+    topic,
+  ) => ({
+    topic,
+    payload: "old",
+    retain: topic.includes("retained"),
+    properties: { userProperties: [["saguin-id", ids.messageId()]] },
+  }));
+  await publish(gateway, ...messages);
+  await healed(gateway);
+  for (const root of ["state", "plain"]) {
+    await centre.erase(`${root}/#`);
+    await publish(centre, { topic: `${root}/b`, payload: "own", retain: true });
+  }
+  assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 0 }), 200);
+  await healed(gateway);
+  const stored = [...await storedAt(centre, "plain"), ...await storedAt(centre, "state")];
+  assert.deepEqual(stored.sort(), ["plain/a=old", "plain/b=own", "state/a=old", "state/b=own"]);
 });
 
 Deno.test("D18.83 the hash of an erased filter matches the topics that the filter does", async () => {
