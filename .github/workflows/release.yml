@@ -82,13 +82,17 @@ jobs:
           name: portable
           path: portable
       - run: packaging/downloads.sh
+      # The release may have been published while the tests ran.
+      - run: packaging/refuse_immutable.sh "$GITHUB_REF_NAME"
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
       - name: Attach
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
           tag=$GITHUB_REF_NAME
-          packaging/refuse_immutable.sh "$tag"
           files=(dist/saguin-*.tar.gz dist/saguin_*.deb dist/checksums.txt)
           # A second run replaces the notes between these marks, and keeps what a person wrote.
           begin='<!-- begin of generated notes -->'
