@@ -15,7 +15,12 @@ import {
   refusal,
 } from "../migrate/steps/places.ts";
 import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
-import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection/connection.ts";
+import {
+  openInPlace,
+  openToInspect,
+  pragma,
+  pragmaNumber,
+} from "../sqlite/workers/connection/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema/schema.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
@@ -178,8 +183,8 @@ function beginReading(
     const fault = schemaFault(database);
     if (fault === "new") throw refusal(`${source} is empty; name a database of saguin`);
     if (fault !== undefined) throw refusal(`${source}: ${fault}`);
-    const pageSize = Number(pragma(database, "page_size").page_size);
-    return { database, total: Number(pragma(database, "page_count").page_count) * pageSize };
+    const pageSize = pragmaNumber(database, "page_size");
+    return { database, total: pragmaNumber(database, "page_count") * pageSize };
   } catch (error) {
     database.close();
     throw error;

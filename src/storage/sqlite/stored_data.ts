@@ -19,7 +19,13 @@ import { columnIn } from "./tables/stored_columns.ts";
 import { IngestRows } from "./tables/rows.ts";
 import { createIngestTables } from "./tables/schema.ts";
 import { AMQP_TABLES } from "./workers/schema/amqp_schema.ts";
-import { failureOf, openLeavingNoFile, pragma, sizeOf } from "./workers/connection/connection.ts";
+import {
+  failureOf,
+  openLeavingNoFile,
+  pragma,
+  pragmaNumber,
+  sizeOf,
+} from "./workers/connection/connection.ts";
 import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/connection/opening.ts";
 import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema/schema.ts";
 import { cached, iterate } from "./workers/connection/statements.ts";
@@ -142,7 +148,7 @@ export class SqliteStoredData implements StoredData {
       copySchema(file, copy);
       ceilingOf(
         { maxBytes: undefined, ...this.settings, ...request },
-        Number(pragma(file, "page_size").page_size),
+        pragmaNumber(file, "page_size"),
       );
     }
     const channels = upgradeAndLoad(copy, { filePath, stores: request.stores }, say);

@@ -5,7 +5,7 @@
  * Each page must be well formed, and be referred to exactly once, as the kind of page that it is. The
  * contents of rows are not looked at. The format is that of https://sqlite.org/fileformat2.html.
  */
-import { openToInspect, pragma } from "../../sqlite/workers/connection/connection.ts";
+import { openToInspect, pragmaNumber } from "../../sqlite/workers/connection/connection.ts";
 import type { CheckReport } from "./report.ts";
 
 const STEP_BYTES = 1024 * 1024;
@@ -50,8 +50,8 @@ function layoutOf(path: string): { pageSize: number; count: number; roots: numbe
   using database = openToInspect(path);
   const trees = database.prepare("SELECT rootpage FROM sqlite_schema WHERE rootpage > 0").all();
   return {
-    pageSize: Number(pragma(database, "page_size").page_size),
-    count: Number(pragma(database, "page_count").page_count),
+    pageSize: pragmaNumber(database, "page_size"),
+    count: pragmaNumber(database, "page_count"),
     roots: [1, ...trees.map(({ rootpage }) => Number(rootpage))],
   };
 }

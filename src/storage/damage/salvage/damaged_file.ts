@@ -22,7 +22,12 @@ import {
   saltsOf,
 } from "../files/log_file.ts";
 import { editSchema } from "../../sqlite/tables/index_list.ts";
-import { openWaiting, pragma, sizeOf } from "../../sqlite/workers/connection/connection.ts";
+import {
+  openWaiting,
+  pragma,
+  pragmaNumber,
+  sizeOf,
+} from "../../sqlite/workers/connection/connection.ts";
 import { schemaFault, schemaVersion } from "../../sqlite/workers/schema/schema.ts";
 import {
   BLOCK_BYTES,
@@ -119,7 +124,7 @@ export class DamagedFile {
     if (fault === "new") throw refusal(`${this.source} is empty; name a database of saguin`);
     if (fault !== undefined) throw refusal(`${this.source}: ${fault}`);
     this.version = schemaVersion(this.database);
-    this.pageSize = Number(pragma(this.database, "page_size").page_size);
+    this.pageSize = pragmaNumber(this.database, "page_size");
     const stated = bytesAt(this.path, HEADER_PAGES_AT, 4).readUint32BE() * this.pageSize;
     this.bytes = Math.max(stated, sizeOf(this.path) + sizeOf(`${this.path}-wal`));
     this.lostCommits = ignoredIn(this.path) !== "none" || this.#hasUnreadableCommits() ||

@@ -4,14 +4,14 @@
  */
 import type { DatabaseSync } from "node:sqlite";
 import { PAGE_SIZE } from "../../sqlite/file/page_size.ts";
-import { pragma } from "../../sqlite/workers/connection/connection.ts";
+import { pragmaNumber } from "../../sqlite/workers/connection/connection.ts";
 
 /** The note's file in a snapshot directory. PostgreSQL keeps it in a table comment. */
 export const NOTE_FILE = "saguin.page_size";
 
 /** Returns undefined if the database has the default page size. */
 export function pageSizeNote(database: DatabaseSync): string | undefined {
-  const size = Number(pragma(database, "page_size").page_size);
+  const size = pragmaNumber(database, "page_size");
   return size === PAGE_SIZE ? undefined : `Migrated from SQLite with page_size ${size}`;
 }
 

@@ -11,7 +11,7 @@ import { addChecksumColumns, GUARDED_TABLES } from "../../checksums/columns.ts";
 import { defineSessionTests, FAILED_FILTER } from "../../checksums/session_checksums.ts";
 import { pauseBeforeSecondRead } from "../../errors/damage.ts";
 import { AMQP_TABLES } from "../schema/amqp_schema.ts";
-import { pragma } from "./connection.ts";
+import { pragma, pragmaNumber } from "./connection.ts";
 import { LOG_BYTES } from "../bookkeeping/missing_records.ts";
 import {
   createSchema,
@@ -102,7 +102,7 @@ function ownDefinitions(storedPositions: string | undefined): Map<string, string
 
 /** A page that SQLite cannot read is left to whoever needs it. */
 function isReadableWithin(database: DatabaseSync, table: string, bytes: number): boolean {
-  const most = Math.ceil(bytes / Number(pragma(database, "page_size").page_size));
+  const most = Math.ceil(bytes / pragmaNumber(database, "page_size"));
   const select = "SELECT count(*) BETWEEN 1 AND ?2 AND NOT max(pagetype = 'corrupted') AS yes " +
     "FROM (SELECT pagetype FROM dbstat WHERE name = ?1 LIMIT ?2 + 1)";
   return unlessFailing(() => cached(database, select).get(table, BigInt(most))!.yes) === 1;
