@@ -301,8 +301,9 @@ Deno.test("a database with max_bytes reports its size after each large publish",
   ));
 
 Deno.test("a database with max_bytes reports the space that any deletion frees at once", () =>
-  inTempDir((file) =>
-    withProvider(file, SPECS, async ({ provider }) => {
+  inTempDir(async (file) => {
+    const options = { maxBytes: 8 * 1024 * 1024 };
+    const reportsAtOnce = async ({ provider }) => {
       const used = () => provider.statistics().bytes - provider.statistics().freeBytes;
       const large = message("t", new Uint8Array(500_000));
       const retain = (message) =>
@@ -319,8 +320,14 @@ Deno.test("a database with max_bytes reports the space that any deletion frees a
         await remove();
         assert.ok(used() < 500_000, `${used()} bytes`);
       }
-    }, { maxBytes: 8 * 1024 * 1024 })
-  ));
+    };
+    await withProvider(file, SPECS, reportsAtOnce, options);
+    // With this setting, the file shrinks and its free list stays empty.
+    const database = openDatabase(file);
+    database.exec("PRAGMA auto_vacuum=FULL; VACUUM");
+    database.close();
+    await withProvider(file, SPECS, reportsAtOnce, options);
+  }));
 
 Deno.test("S185 publishes do not get the pages that alerts have freed in the reserve", () =>
   inTempDir((file) =>

@@ -16,7 +16,9 @@ const BYTES_PER_MEASURE = 32 * 1024;
 export class SizeMeter {
   #untilMeasure = 0;
   #unmeasuredBytes = 0;
-  #freePages = 0;
+  /** A number that rises when pages are freed. */
+  #freed = 0;
+  #mayShrink: boolean | undefined;
 
   /** @param bounded whether the database has `max_bytes` */
   constructor(private readonly database: DatabaseSync, private readonly bounded: boolean) {}
@@ -46,10 +48,13 @@ export class SizeMeter {
     };
   }
 
-  /** The file never shrinks, so every freed page goes to the free list. */
+  /** Freed pages go to the free list, or leave the file if an operator has turned on auto_vacuum. */
   #hasFreedPages(): boolean {
-    const before = this.#freePages;
-    this.#freePages = pragmaNumber(this.database, "freelist_count");
-    return this.#freePages > before;
+    const { database } = this;
+    const before = this.#freed;
+    this.#mayShrink ??= pragmaNumber(database, "auto_vacuum") !== 0;
+    this.#freed = pragmaNumber(database, "freelist_count") -
+      (this.#mayShrink ? pragmaNumber(database, "page_count") : 0);
+    return this.#freed > before;
   }
 }
