@@ -12,6 +12,15 @@ import { BridgeSite, publish, rule as forward, to } from "./sites.ts";
 
 const TOPICS = ["log/record/a", "log/record/b", "log/record/row", "log/table/row", "log/job/a"];
 
+const reportAt = async (gateway: InProcessServer) => (await gateway.answer("bridges")).bridges[0];
+
+const caughtUpAt = (gateway: InProcessServer) =>
+  until("the bridge to catch up", async () => {
+    const { state, in_flight, healing, lag_records } = await reportAt(gateway);
+    if (state === "connected" && !healing && lag_records === 0) return true;
+    if (in_flight === 0 || state === "down") gateway.time.passAtOnce(20);
+  });
+
 Deno.test("D18.83 after a deletion at the centre", async (context) => {
   const rule = rulesOf(context);
   await using centre = await InProcessServer.start({
@@ -22,13 +31,8 @@ Deno.test("D18.83 after a deletion at the centre", async (context) => {
   using link = new BadLink(centre);
   const more = `bridges: ${JSON.stringify({ up: to(link, [forward("out", "log/#")]) })}`;
   await using gateway = await InProcessServer.start({ channels: "log: {type: append}", more });
-  const report = async () => (await gateway.answer("bridges")).bridges[0];
-  const caughtUp = () =>
-    until("the bridge to catch up", async () => {
-      const { state, in_flight, healing, lag_records } = await report();
-      if (state === "connected" && !healing && lag_records === 0) return true;
-      if (in_flight === 0 || state === "down") gateway.time.passAtOnce(20);
-    });
+  const report = () => reportAt(gateway);
+  const caughtUp = () => caughtUpAt(gateway);
   const erase = (filter: string) =>
     centre.answer(`data?topic=${encodeURIComponent(filter)}`, "DELETE");
   /** Returns the numbers of records, rows and jobs. */
@@ -150,6 +154,73 @@ Deno.test("D18.83 a deleted value comes back although the time in its id is not 
   await healed(gateway);
   const stored = [...await storedAt(centre, "plain"), ...await storedAt(centre, "state")];
   assert.deepEqual(stored.sort(), ["plain/a=old", "plain/b=own", "state/a=old", "state/b=own"]);
+});
+
+Deno.test("D18.83 a seek brings back a deleted value once, whatever its id is", async (context) => {
+  const rule = rulesOf(context);
+  const older = randomIds(() => Date.now() - 60_000);
+  const ids = { older: () => older.messageId(), long: () => crypto.randomUUID().repeat(4) };
+  const kinds = Object.keys(ids);
+  const started = async (stack: AsyncDisposableStack, more = {}) => {
+    const centre = stack.use(
+      await InProcessServer.start({ channels: "state: {type: latest}", ...more }),
+    );
+    const up = to(centre, [forward("out", "log/#", { topic: "state/$#" })]);
+    const gateway = stack.use(
+      await InProcessServer.start({
+        channels: "log: {type: append}",
+        more: `bridges: ${JSON.stringify({ up })}`,
+      }),
+    );
+    const send = async (level: string, value: string) => {
+      for (const kind of kinds) {
+        const properties = { userProperties: [["saguin-id", ids[kind]()]] };
+        await gateway.publish([`log/${level}/${kind}`, value, { properties }]);
+      }
+      await caughtUpAt(gateway);
+      gateway.time.passAtOnce(10);
+    };
+    const seek = async () => {
+      assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 0 }), 200);
+      await caughtUpAt(gateway);
+    };
+    const erase = () => centre.answer("data?topic=state%2F%23", "DELETE");
+    return { centre, send, seek, erase };
+  };
+
+  await rule("it doubles no row, whether the value came before or after the deletion", async () => {
+    await using stack = new AsyncDisposableStack();
+    const ingest = "routes: [{filter: state/#, table: t}]";
+    const { centre, send, seek, erase } = await started(stack, { ingest });
+    await send("before", "1");
+    await erase();
+    await send("after", "1");
+    for (const _ of [1, 2]) {
+      await seek();
+      assert.deepEqual(centre.sql("SELECT count(*) FROM t GROUP BY _topic"), [1, 1, 1, 1]);
+    }
+  });
+
+  await rule("also after a restart without tables, and not over a later value", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { centre, send, seek, erase } = await started(stack);
+    await send("a", "1");
+    await send("a", "2");
+    await send("b", "1");
+    await erase();
+    centre.time.passAtOnce(HOUR);
+    for (const kind of kinds) await centre.publish([`state/b/${kind}`, "own"]);
+    for (const _ of [1, 2]) {
+      await centre.restart();
+      await seek();
+      for (const kind of kinds) {
+        for (const [level, value] of [["a", "2"], ["b", "own"]]) {
+          const stored = await centre.broker.peers.values.get(`state/${level}/${kind}`);
+          assert.equal(new TextDecoder().decode(stored?.payload), value, `${level}/${kind}`);
+        }
+      }
+    }
+  });
 });
 
 Deno.test("D18.83 the hash of an erased filter matches the topics that the filter does", async () => {

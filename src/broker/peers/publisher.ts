@@ -198,12 +198,9 @@ export class PeerPublisher extends Publisher {
     return `${qos} ${retain} ${payload.length === 0} ${channel}`;
   }
 
-  /**
-   * A fetched copy of a value has no id, and a sent one has a new id. A record's id can look new too,
-   * as after a step of its broker's clock, so one that a seek brings back never counts as a copy.
-   */
+  /** A fetched copy of a value has no id, and a sent one has a new id. */
   #isCopy({ topic, retain, arrival }: RelayedRequest): boolean {
-    return arrival?.receivedMs !== undefined && arrival.isReplaced === undefined &&
+    return arrival?.receivedMs !== undefined &&
       setsValue(this.destinations.routes.holder(topic), retain) &&
       (arrival.id === undefined || isRenamed(arrival));
   }

@@ -27,7 +27,13 @@ import { isSystem } from "../../topics/filter.ts";
 import { eraseValues } from "../channels/erasing.ts";
 import type { Context } from "../context.ts";
 import type { Copies } from "../publishing/copies.ts";
-import { isFirstHand, isRenamed, lastingPartOf, type RelayedRequest } from "./relays.ts";
+import {
+  type Arrival,
+  isFirstHand,
+  isRenamed,
+  lastingPartOf,
+  type RelayedRequest,
+} from "./relays.ts";
 import type { OptionalSpace } from "../publishing/optional_space.ts";
 import { publishedHeaders } from "../session/delivery.ts";
 import {
@@ -202,7 +208,11 @@ export class KnownReports {
   async novelty(request: RelayedRequest): Promise<Novelty> {
     try {
       const remembered = await this.read(request.topic);
-      return this.judge(request, remembered, await this.values.get(request.topic), false);
+      const current = await this.values.get(request.topic);
+      const counted = undoesDeletion(request.arrival!, current)
+        ? remembered.filter(({ slot }) => slot !== "erased")
+        : remembered;
+      return this.judge(request, counted, current, false);
     } catch (error) {
       this.#failed(error);
       return "new";
@@ -212,8 +222,7 @@ export class KnownReports {
   /** Returns true if the topic was set or cleared after the message, or if storage cannot tell. */
   async hasLaterValue({ topic, arrival }: RelayedRequest): Promise<boolean> {
     try {
-      const current = await this.values.get(topic);
-      return current !== undefined && firstReceivedMs(current) > (arrival!.receivedMs ?? 0);
+      return isLater(await this.values.get(topic), arrival!);
     } catch (error) {
       this.#failed(error);
       return true;
@@ -342,6 +351,19 @@ export class KnownReports {
     }
     this.#failing = true;
   }
+}
+
+function isLater(current: Message | undefined, { receivedMs = 0 }: Arrival): boolean {
+  return current !== undefined && firstReceivedMs(current) > receivedMs;
+}
+
+/**
+ * A record can look like a copy, as after a step of its broker's clock, but a seek must bring it back.
+ * Beside a later value that is safe only with `isReplaced`, which lets it go to the tables alone.
+ */
+function undoesDeletion(arrival: Arrival, current: Message | undefined): boolean {
+  return arrival.record?.isReplay === true &&
+    (arrival.isReplaced !== undefined || !isLater(current, arrival));
 }
 
 function keyOf(slot: Slot, topic: string): string {
