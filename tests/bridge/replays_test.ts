@@ -185,7 +185,12 @@ Deno.test("D18.83 a seek brings back a deleted value once, whatever its id is", 
       await caughtUpAt(gateway);
     };
     const erase = () => centre.answer("data?topic=state%2F%23", "DELETE");
-    return { centre, send, seek, erase };
+    const values = (level: string) =>
+      Promise.all(kinds.map(async (kind) => {
+        const stored = await centre.broker.peers.values.get(`state/${level}/${kind}`);
+        return new TextDecoder().decode(stored?.payload);
+      }));
+    return { centre, gateway, send, seek, erase, values };
   };
 
   await rule("it doubles no row, whether the value came before or after the deletion", async () => {
@@ -203,7 +208,7 @@ Deno.test("D18.83 a seek brings back a deleted value once, whatever its id is", 
 
   await rule("also after a restart without tables, and not over a later value", async () => {
     await using stack = new AsyncDisposableStack();
-    const { centre, send, seek, erase } = await started(stack);
+    const { centre, send, seek, erase, values } = await started(stack);
     await send("a", "1");
     await send("a", "2");
     await send("b", "1");
@@ -213,13 +218,19 @@ Deno.test("D18.83 a seek brings back a deleted value once, whatever its id is", 
     for (const _ of [1, 2]) {
       await centre.restart();
       await seek();
-      for (const kind of kinds) {
-        for (const [level, value] of [["a", "2"], ["b", "own"]]) {
-          const stored = await centre.broker.peers.values.get(`state/${level}/${kind}`);
-          assert.equal(new TextDecoder().decode(stored?.payload), value, `${level}/${kind}`);
-        }
-      }
+      assert.deepEqual([await values("a"), await values("b")], [["2", "2"], ["own", "own"]]);
     }
+  });
+
+  await rule("nor over a value that only the gateway's clock makes look older", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { centre, gateway, send, seek, erase, values } = await started(stack);
+    await gateway.time.leap(HOUR);
+    await send("a", "1");
+    await erase();
+    for (const kind of kinds) await centre.publish([`state/a/${kind}`, "own"]);
+    await seek();
+    assert.deepEqual(await values("a"), ["own", "own"]);
   });
 });
 

@@ -263,6 +263,7 @@ export class PeerPublisher extends Publisher {
       return super.copiesOf(message, channel, rights, request, copying);
     }
     const { values: { deletions }, twoWay, reports } = this.peers;
+    reports.sought.changed(message.topic, request?.arrival?.record?.isReplay === true);
     const deletion = message.payload.length === 0 ? deletions.copies(message, channel) : undefined;
     const change = twoWay.isEmpty
       ? undefined

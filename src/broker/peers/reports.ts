@@ -44,6 +44,7 @@ import {
   type ValueVersion,
 } from "./comparison.ts";
 import { OwnTimes, type Setback } from "./own_times.ts";
+import { SoughtValues } from "./sought_values.ts";
 import type { TopicValues } from "./values.ts";
 import { firstReceivedMs } from "../first_receipt.ts";
 import { messagesOf } from "../../storage/paging/value_pages.ts";
@@ -77,6 +78,7 @@ type Slot = "in" | "row" | "erased";
 const SLOTS: readonly Slot[] = ["in", "row", "erased"];
 
 export class KnownReports {
+  readonly sought = new SoughtValues();
   #times = new OwnTimes();
   /** Set once the store is open and filled. */
   #store: LatestStore | undefined;
@@ -209,7 +211,7 @@ export class KnownReports {
     try {
       const remembered = await this.read(request.topic);
       const current = await this.values.get(request.topic);
-      const counted = undoesDeletion(request.arrival!, current)
+      const counted = await this.#undoesDeletion(request, current)
         ? remembered.filter(({ slot }) => slot !== "erased")
         : remembered;
       return this.judge(request, counted, current, false);
@@ -217,6 +219,16 @@ export class KnownReports {
       this.#failed(error);
       return "new";
     }
+  }
+
+  /**
+   * A record can look like a copy, as after a step of its broker's clock, but a seek must bring it back.
+   * It replaces only an earlier record of the seek. With `isReplaced`, it goes to the tables alone.
+   */
+  async #undoesDeletion({ topic, arrival }: RelayedRequest, current: Message | undefined) {
+    if (arrival?.record?.isReplay !== true) return false;
+    if (current === undefined || await arrival.isReplaced) return true;
+    return this.sought.has(topic) && (arrival.isReplaced === false || !isLater(current, arrival));
   }
 
   /** Returns true if the topic was set or cleared after the message, or if storage cannot tell. */
@@ -355,15 +367,6 @@ export class KnownReports {
 
 function isLater(current: Message | undefined, { receivedMs = 0 }: Arrival): boolean {
   return current !== undefined && firstReceivedMs(current) > receivedMs;
-}
-
-/**
- * A record can look like a copy, as after a step of its broker's clock, but a seek must bring it back.
- * Beside a later value that is safe only with `isReplaced`, which lets it go to the tables alone.
- */
-function undoesDeletion(arrival: Arrival, current: Message | undefined): boolean {
-  return arrival.record?.isReplay === true &&
-    (arrival.isReplaced !== undefined || !isLater(current, arrival));
 }
 
 function keyOf(slot: Slot, topic: string): string {
