@@ -14,6 +14,7 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { AmqpClient } from "../tests/amqp/support/client.ts";
+import { buildKind } from "../tests/support/build_kind.ts";
 import { left, published, publishedTwice, subscribed } from "../tests/support/clients.ts";
 import { descriptorsOf, POLLED, privateBytes, startSite } from "../tests/support/site.ts";
 import { sleep, until } from "../tests/support/wait.ts";
@@ -43,9 +44,11 @@ const RELOAD_SECONDS = 30;
 const JUDGED_FROM_SECONDS = 30 * 60;
 const COMPARED_SECONDS = 10 * 60;
 const MIB = 1024 * 1024;
+/** From source the same site peaks at about 270 MiB, so the limit is only tried on an executable. */
+const LIMIT_MIB = buildKind() === "source" ? 512 : 256;
 
 await using site = await startSite({
-  memory: "256MiB",
+  memory: `${LIMIT_MIB}MiB`,
   backupInterval: options.smoke ? "1s" : "2m",
   channels: {
     commands: { type: "append" },
