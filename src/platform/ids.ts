@@ -1,7 +1,11 @@
 /** Injected so that tests can predict the ids that the broker creates. */
 export interface Ids {
-  /** Returns a new message id: a UUIDv7 (RFC 9562, section 5.7) of 36 lower-case characters. */
-  messageId(): string;
+  /**
+   * Returns a new message id: a UUIDv7 (RFC 9562, section 5.7) of 36 lower-case characters.
+   * @param ms the Unix time in the id, by default the present. A received message passes that of its
+   * timestamp, because a bridge's peer takes a value for a copy if the two differ.
+   */
+  messageId(ms?: number): string;
   /** Returns at most 4,096 random bytes as lower-case hexadecimal. */
   token(bytes: number): string;
 }
@@ -32,11 +36,10 @@ export function randomIds(nowMs: () => number = Date.now): Ids {
   }
 
   return {
-    messageId() {
-      const now = nowMs();
-      if (now !== timeMs) {
-        timeMs = now;
-        const hex = Math.trunc(now).toString(16).padStart(12, "0");
+    messageId(ms = nowMs()) {
+      if (ms !== timeMs) {
+        timeMs = ms;
+        const hex = Math.trunc(ms).toString(16).padStart(12, "0");
         for (let i = 0; i < 12; i++) codes[i < 8 ? i : i + 1] = hex.charCodeAt(i);
       }
       const at = take(RANDOM_PAIRS.length);

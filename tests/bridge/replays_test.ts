@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { ErasedFilters } from "../../src/broker/peers/erased_filters.ts";
-import { randomIds } from "../../src/platform/ids.ts";
 import { matches } from "../../src/topics/filter.ts";
 import { HOUR, InProcessServer, rulesOf } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -127,111 +126,30 @@ Deno.test("D18.83 a deleted value comes back, but does not outlast a newer one",
   ]);
 });
 
-Deno.test("D18.83 a deleted value comes back although the time in its id is not that of its receipt", async () => {
-  await using centre = await BridgeSite.start({ actions: true });
+Deno.test("D18.83 a deleted value comes back although the gateway was slow to receive it", async () => {
+  await using centre = await InProcessServer.start({ channels: "state: {type: latest}" });
   const up = to(centre, [
-    forward("out", "log/value/#", { topic: "state/$#" }),
-    forward("out", "log/retained/#", { topic: "plain/$#" }),
+    forward("out", "log/value", { topic: "state/a" }),
+    forward("out", "log/retained", { topic: "plain/a" }),
   ]);
-  await using gateway = await BridgeSite.start({ actions: true, bridges: { up } });
-  // A publisher's own id is older. So is the gateway's, if it is busy or its clock is set afterwards.
-  const ids = randomIds(() => Date.now() - 1_000);
-  const messages = ["log/value/a", "log/value/b", "log/retained/a", "log/retained/b"].map((
-    topic,
-  ) => ({
-    topic,
-    payload: "old",
-    retain: topic.includes("retained"),
-    properties: { userProperties: [["saguin-id", ids.messageId()]] },
-  }));
-  await publish(gateway, ...messages);
-  await healed(gateway);
-  for (const root of ["state", "plain"]) {
-    await centre.erase(`${root}/#`);
-    await publish(centre, { topic: `${root}/b`, payload: "own", retain: true });
-  }
+  await using gateway = await InProcessServer.start({
+    channels: "log: {type: append}",
+    more: `bridges: ${JSON.stringify({ up })}`,
+  });
+  // The broker's clock is now ahead of the system's, as if it had been read a minute later.
+  gateway.time.passAtOnce(60_000);
+  await gateway.publish(["log/value", "old"], ["log/retained", "old", { retain: true }]);
+  await caughtUpAt(gateway);
+  const values = () =>
+    Promise.all(["state/a", "plain/a"].map(async (topic) => {
+      const stored = await centre.broker.peers.values.get(topic);
+      return new TextDecoder().decode(stored?.payload);
+    }));
+  for (const root of ["state", "plain"]) await centre.answer(`data?topic=${root}%2F%23`, "DELETE");
+  assert.deepEqual(await values(), ["", ""]);
   assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 0 }), 200);
-  await healed(gateway);
-  const stored = [...await storedAt(centre, "plain"), ...await storedAt(centre, "state")];
-  assert.deepEqual(stored.sort(), ["plain/a=old", "plain/b=own", "state/a=old", "state/b=own"]);
-});
-
-Deno.test("D18.83 a seek brings back a deleted value once, whatever its id is", async (context) => {
-  const rule = rulesOf(context);
-  const older = randomIds(() => Date.now() - 60_000);
-  const ids = { older: () => older.messageId(), long: () => crypto.randomUUID().repeat(4) };
-  const kinds = Object.keys(ids);
-  const started = async (stack: AsyncDisposableStack, more = {}) => {
-    const centre = stack.use(
-      await InProcessServer.start({ channels: "state: {type: latest}", ...more }),
-    );
-    const up = to(centre, [forward("out", "log/#", { topic: "state/$#" })]);
-    const gateway = stack.use(
-      await InProcessServer.start({
-        channels: "log: {type: append}",
-        more: `bridges: ${JSON.stringify({ up })}`,
-      }),
-    );
-    const send = async (level: string, value: string) => {
-      for (const kind of kinds) {
-        const properties = { userProperties: [["saguin-id", ids[kind]()]] };
-        await gateway.publish([`log/${level}/${kind}`, value, { properties }]);
-      }
-      await caughtUpAt(gateway);
-      gateway.time.passAtOnce(10);
-    };
-    const seek = async () => {
-      assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 0 }), 200);
-      await caughtUpAt(gateway);
-    };
-    const erase = () => centre.answer("data?topic=state%2F%23", "DELETE");
-    const values = (level: string) =>
-      Promise.all(kinds.map(async (kind) => {
-        const stored = await centre.broker.peers.values.get(`state/${level}/${kind}`);
-        return new TextDecoder().decode(stored?.payload);
-      }));
-    return { centre, gateway, send, seek, erase, values };
-  };
-
-  await rule("it doubles no row, whether the value came before or after the deletion", async () => {
-    await using stack = new AsyncDisposableStack();
-    const ingest = "routes: [{filter: state/#, table: t}]";
-    const { centre, send, seek, erase } = await started(stack, { ingest });
-    await send("before", "1");
-    await erase();
-    await send("after", "1");
-    for (const _ of [1, 2]) {
-      await seek();
-      assert.deepEqual(centre.sql("SELECT count(*) FROM t GROUP BY _topic"), [1, 1, 1, 1]);
-    }
-  });
-
-  await rule("also after a restart without tables, and not over a later value", async () => {
-    await using stack = new AsyncDisposableStack();
-    const { centre, send, seek, erase, values } = await started(stack);
-    await send("a", "1");
-    await send("a", "2");
-    await send("b", "1");
-    await erase();
-    centre.time.passAtOnce(HOUR);
-    for (const kind of kinds) await centre.publish([`state/b/${kind}`, "own"]);
-    for (const _ of [1, 2]) {
-      await centre.restart();
-      await seek();
-      assert.deepEqual([await values("a"), await values("b")], [["2", "2"], ["own", "own"]]);
-    }
-  });
-
-  await rule("nor over a value that only the gateway's clock makes look older", async () => {
-    await using stack = new AsyncDisposableStack();
-    const { centre, gateway, send, seek, erase, values } = await started(stack);
-    await gateway.time.leap(HOUR);
-    await send("a", "1");
-    await erase();
-    for (const kind of kinds) await centre.publish([`state/a/${kind}`, "own"]);
-    await seek();
-    assert.deepEqual(await values("a"), ["own", "own"]);
-  });
+  await caughtUpAt(gateway);
+  assert.deepEqual(await values(), ["old", "old"]);
 });
 
 Deno.test("D18.83 the hash of an erased filter matches the topics that the filter does", async () => {

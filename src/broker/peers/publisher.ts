@@ -10,6 +10,7 @@
  */
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
+import { toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider, StorageFailure } from "../../storage/contract.ts";
 import type { BorrowedBytes, BorrowedMessage, Headers } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
@@ -238,7 +239,8 @@ export class PeerPublisher extends Publisher {
   ): BorrowedMessage {
     let message = super.messageOf(request, channel, clientId);
     if (message.messageId === "" && this.peers.relays.active) {
-      message = { ...message, messageId: this.context.ids.messageId() };
+      const messageId = this.context.ids.messageId(toMilliseconds(message.timestamp));
+      message = { ...message, messageId };
     }
     const arrival = arrivalIn(request);
     if (arrival === undefined) return message;
@@ -263,7 +265,6 @@ export class PeerPublisher extends Publisher {
       return super.copiesOf(message, channel, rights, request, copying);
     }
     const { values: { deletions }, twoWay, reports } = this.peers;
-    reports.sought.changed(message.topic, request?.arrival?.record?.isReplay === true);
     const deletion = message.payload.length === 0 ? deletions.copies(message, channel) : undefined;
     const change = twoWay.isEmpty
       ? undefined

@@ -27,13 +27,7 @@ import { isSystem } from "../../topics/filter.ts";
 import { eraseValues } from "../channels/erasing.ts";
 import type { Context } from "../context.ts";
 import type { Copies } from "../publishing/copies.ts";
-import {
-  type Arrival,
-  isFirstHand,
-  isRenamed,
-  lastingPartOf,
-  type RelayedRequest,
-} from "./relays.ts";
+import { isFirstHand, isRenamed, lastingPartOf, type RelayedRequest } from "./relays.ts";
 import type { OptionalSpace } from "../publishing/optional_space.ts";
 import { publishedHeaders } from "../session/delivery.ts";
 import {
@@ -44,7 +38,6 @@ import {
   type ValueVersion,
 } from "./comparison.ts";
 import { OwnTimes, type Setback } from "./own_times.ts";
-import { SoughtValues } from "./sought_values.ts";
 import type { TopicValues } from "./values.ts";
 import { firstReceivedMs } from "../first_receipt.ts";
 import { messagesOf } from "../../storage/paging/value_pages.ts";
@@ -78,7 +71,6 @@ type Slot = "in" | "row" | "erased";
 const SLOTS: readonly Slot[] = ["in", "row", "erased"];
 
 export class KnownReports {
-  readonly sought = new SoughtValues();
   #times = new OwnTimes();
   /** Set once the store is open and filled. */
   #store: LatestStore | undefined;
@@ -210,31 +202,18 @@ export class KnownReports {
   async novelty(request: RelayedRequest): Promise<Novelty> {
     try {
       const remembered = await this.read(request.topic);
-      const current = await this.values.get(request.topic);
-      const counted = await this.#undoesDeletion(request, current)
-        ? remembered.filter(({ slot }) => slot !== "erased")
-        : remembered;
-      return this.judge(request, counted, current, false);
+      return this.judge(request, remembered, await this.values.get(request.topic), false);
     } catch (error) {
       this.#failed(error);
       return "new";
     }
   }
 
-  /**
-   * A record can look like a copy, as after a step of its broker's clock, but a seek must bring it back.
-   * It replaces only an earlier record of the seek. With `isReplaced`, it goes to the tables alone.
-   */
-  async #undoesDeletion({ topic, arrival }: RelayedRequest, current: Message | undefined) {
-    if (arrival?.record?.isReplay !== true) return false;
-    if (current === undefined || await arrival.isReplaced) return true;
-    return this.sought.has(topic) && (arrival.isReplaced === false || !isLater(current, arrival));
-  }
-
   /** Returns true if the topic was set or cleared after the message, or if storage cannot tell. */
   async hasLaterValue({ topic, arrival }: RelayedRequest): Promise<boolean> {
     try {
-      return isLater(await this.values.get(topic), arrival!);
+      const current = await this.values.get(topic);
+      return current !== undefined && firstReceivedMs(current) > (arrival!.receivedMs ?? 0);
     } catch (error) {
       this.#failed(error);
       return true;
@@ -363,10 +342,6 @@ export class KnownReports {
     }
     this.#failing = true;
   }
-}
-
-function isLater(current: Message | undefined, { receivedMs = 0 }: Arrival): boolean {
-  return current !== undefined && firstReceivedMs(current) > receivedMs;
 }
 
 function keyOf(slot: Slot, topic: string): string {

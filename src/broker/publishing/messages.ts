@@ -1,3 +1,4 @@
+import { toMilliseconds } from "../../platform/time/clock.ts";
 import {
   type BorrowedMessage,
   NO_PROPERTIES,
@@ -38,10 +39,11 @@ export function messageOf(
   if (isJob && amqpProperties !== undefined) {
     headers = [...headers, [AMQP_PROPERTIES_HEADER, amqpProperties]];
   }
+  const timestamp = clock.wall();
   return {
-    messageId: messageId ?? (channel === undefined ? "" : ids.messageId()),
+    messageId: messageId ?? (channel === undefined ? "" : ids.messageId(toMilliseconds(timestamp))),
     topic: request.topic,
-    timestamp: clock.wall(),
+    timestamp,
     headers,
     properties: properties === NO_PROPERTIES ? NO_PROPERTIES : storedProperties(properties),
     payload: request.payload,
