@@ -10,7 +10,10 @@ import { executable, temporaryPlace } from "../../../support/broker_process.ts";
 const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
 export const MACHINE = Deno.env.get("SAGUIN_MACHINE") ?? Deno.build.arch;
 
-/** Runs the file in the root, in the caller's folder. */
+/**
+ * Runs the file in the root, in the caller's folder. Other tests may have mounts below that of the tests,
+ * and the emulator's user namespace can only bind it together with them.
+ */
 const ENTER = `#!/bin/sh
 root=$(dirname "$(readlink -f "$0")")
 tests=$(dirname "$root")
@@ -18,7 +21,7 @@ mkdir -p "$root$tests" "$root$PWD"
 unset SAGUIN_CACHE HOME XDG_CACHE_HOME
 SAGUIN_FILE=unshare exec @UNSHARE@ --mount sh -euc '
   mount --rbind /proc "$0/proc"
-  mount --bind "$1" "$0$1"
+  mount --rbind "$1" "$0$1"
   shift
   unset QEMU_LD_PREFIX
   exec unshare --root="$0" --wd="$PWD" /bin/busybox env /saguin "$@"' "$root" "$tests" "$@"
