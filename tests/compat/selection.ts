@@ -12,6 +12,7 @@ import { RELEASE_6D4F713 } from "./release_6d4f713.ts";
 import { RELEASE_9B16071 } from "./release_9b16071.ts";
 import { RELEASE_B0ECD1D1 } from "./release_b0ecd1d1.ts";
 import { RELEASE_F744DC1F } from "./release_f744dc1f.ts";
+import { RELEASE_FD7531D2 } from "./release_fd7531d2.ts";
 import { ReleasedTests } from "./repeated.ts";
 import { TODAY, todaysPaths, todaysRewrittenHelpers } from "./today.ts";
 
@@ -26,6 +27,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_391B364C,
   RELEASE_1C7A1F63,
   RELEASE_B0ECD1D1,
+  RELEASE_FD7531D2,
 ];
 
 interface Unpacked {

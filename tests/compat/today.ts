@@ -11,10 +11,7 @@ export const TODAY = fileURLToPath(new URL("../../", import.meta.url));
  * for the content that was read, whose `git hash-object` begins as given.
  */
 const REWRITTEN_HELPERS = [
-  ["support/broker_process.ts", "471570fb", "It can write the line of defaults."],
-  ["support/small_disk.ts", "0b49c162", "A private method is public."],
-  ["interop/first_alerts.ts", "9475ba91", "It also checks the lines for a second phone."],
-  ["upgrade/contents.ts", "b09ea1ec", "It lists a further release."],
+  ["upgrade/contents.ts", "13fc8461", "It lists a further release."],
 ];
 
 /** Returns the entries that still hold, and names the others, since they make a tag slower. */
