@@ -72,10 +72,11 @@ export function logIn(session: Session, { user, access, login }: ConnectRequest)
 
 export function noteConnection(
   session: Session,
-  { login, cleanStart, bridge }: ConnectRequest,
+  { login, cleanStart, bridge, saguin }: ConnectRequest,
   { listener, address }: ClientLink,
 ): void {
   session.lifetime.bridge = bridge === true;
+  session.lifetime.saguin = saguin === true;
   session.lifetime.lastConnection = {
     listener,
     address,

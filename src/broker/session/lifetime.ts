@@ -33,6 +33,8 @@ export class Lifetime {
   lastConnection: LastConnection = NO_CONNECTION;
   /** True if the most recent connection came from the bridge of another broker. */
   bridge = false;
+  /** True if that other broker has said that it is a saguin. */
+  saguin = false;
   /** The granted Session Expiry Interval in seconds. */
   expiry = 0;
   awaySince: Nanoseconds = 0n;

@@ -35,7 +35,8 @@ export class AppendJoins {
         cursor.useAdded().replacing(session.subscriptions.get(filter)!);
       }
     }
-    const replays = replayAddedFilters && !session.lifetime.bridge;
+    // A saguin sends all its filters in one SUBSCRIBE, but mosquitto sends one for each `topic` line.
+    const replays = replayAddedFilters && !session.lifetime.saguin;
     for (const [channel, filters] of this.#byChannel(granted.filter(({ fresh }) => fresh))) {
       const known = channel.consumer(session);
       const consumer = known ?? channel.join(session, starts.get(channel), false);
@@ -149,7 +150,7 @@ export class AppendJoins {
     filters: readonly Grantable[],
   ): void {
     const { session, cursor: { next } } = consumer;
-    if (this.#began === undefined || session.lifetime.bridge) return;
+    if (this.#began === undefined || session.lifetime.saguin) return;
     const at = this.context.clock.monotonic();
     if (isNew ? channel.policy.start !== "tail" : consumer.paused && session.durable) {
       return void this.#began.set(consumer, { offset: next, at });

@@ -1,6 +1,7 @@
 /** What the random histories of `tests/readers/` do not reach: storage, bounds, other readers and the log. */
 import assert from "node:assert/strict";
 import { acl } from "../../auth/support.ts";
+import { BRIDGE_GREETING } from "../../../src/broker/peers/relays.ts";
 import { slice } from "../../../src/topics/partition.ts";
 import {
   durable,
@@ -212,15 +213,28 @@ Deno.test("D11.42 a filter that follows a seek begins where the seek went, also 
   }
 });
 
-Deno.test("D11.42 a bridge gets no replay for an added filter", async () => {
+Deno.test("D11.42 another maker's bridge gets the first 30 seconds like any reader", async () => {
   await using house = await House.open(SITE);
-  await fill(house, "b1 a1");
+  await fill(house, "c1 b1 a1");
   using bridge = await WireClient.open(house.port, 4);
-  const packet = encodeConnect({ level: 4, clientId: "bridge", cleanStart: false });
+  const packet = encodeConnect({ level: 4, clientId: "bridge", cleanStart: false, keepAlive: 0 });
   // The top bit of the protocol level announces a bridge.
   packet[8] |= 0x80;
   await bridge.send(packet);
   await bridge.expectConnack();
+  await subscribed(bridge, "events/a");
+  await gets(bridge, "a1");
+  await subscribed(bridge, "events/b");
+  await gets(bridge, "b1");
+  await house.time.pass(31_000);
+  await subscribed(bridge, "events/c");
+  await nothingMore(bridge);
+});
+
+Deno.test("D11.42 a saguin's bridge gets no replay for an added filter", async () => {
+  await using house = await House.open(SITE);
+  await fill(house, "b1 a1");
+  using bridge = await reader(house, { userProperties: [BRIDGE_GREETING] });
   await subscribed(bridge, "events/a");
   await gets(bridge, "a1");
   await subscribed(bridge, "events/b");
