@@ -15,6 +15,7 @@ import {
 import { matches } from "../topics/filter.ts";
 import { Broadcast } from "./broadcast/broadcast.ts";
 import { AppendChannel } from "./channels/append/channel.ts";
+import { ReaderNotes } from "./channels/append/reader_notes.ts";
 import { FormerChannels } from "./channels/former/former_channels.ts";
 import { LatestChannel } from "./channels/latest/channel.ts";
 import { QueueChannel } from "./channels/queue/channel.ts";
@@ -89,6 +90,7 @@ export class Broker {
   readonly #retained: LatestStore;
   readonly #channels: Channel[];
   readonly #broadcast: Broadcast;
+  readonly #readerNotes = new Map<Provider, ReaderNotes>();
   /** A reload adds channels and changes their retention. */
   readonly channelSettings = new Map<string, ChannelConfiguration>();
   readonly former: FormerChannels;
@@ -106,10 +108,19 @@ export class Broker {
     this.#providers = providers;
     this.former = new FormerChannels(providers, this.channelSettings);
     this.deletions = new DelayedDeletions(context, configuration.storage);
-    for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
+    for (const each of providers.values()) {
+      this.waiting.set(each, new WaitingRows(each, context));
+      this.#readerNotes.set(each, new ReaderNotes(each, context.drain));
+    }
     this.#sessionProvider = provider(configuration.session.storage);
     const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
-    const placements = placeChannels(configuration.channels, provider, context, broadcast);
+    const placements = placeChannels(
+      configuration.channels,
+      provider,
+      context,
+      broadcast,
+      this.#readerNotes,
+    );
     for (const channel of configuration.channels) this.channelSettings.set(channel.name, channel);
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
@@ -301,6 +312,7 @@ export class Broker {
 
   async #restore(willGraceMs: number | undefined): Promise<void> {
     await this.claimed.settle();
+    for (const notes of this.#readerNotes.values()) await notes.load(this.configuration.storage);
     const restoration = new Restoration(
       this.context,
       this.#sessionProvider.sessions(),
@@ -310,6 +322,8 @@ export class Broker {
     await restoration.load();
     this.context.subscriberLosses.restored(this.sessions.values(), this.shares.values());
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
+    await this.sessions.positions.placeInTailChannels();
+    await this.#storeFilters();
     await this.#restoreHolds();
     await this.withdrawals.review();
     await restoration.settle(this.deletions.isOn);
@@ -322,11 +336,14 @@ export class Broker {
     for (const provider of this.#providers.values()) {
       await provider.sweepPositions(held, now, maxExpiry);
     }
-    await this.sessions.positions.placeInNewChannels();
     await this.deletions.lookAtRoom();
     this.#isSweeping = true;
     await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
+  }
+
+  async #storeFilters(): Promise<void> {
+    await Promise.all(this.#readerNotes.values().map((notes) => notes.storeFilters(this.routes)));
   }
 
   async #restoreHolds(): Promise<void> {
@@ -371,7 +388,7 @@ export class Broker {
     const retainedProvider = provider(next.retained.storage);
     const addition = new AddedChannels(
       { context, routes, shares, sessions, groups, publisher, retained, claimed, retainedProvider },
-      placeChannels(added, provider, context, this.#broadcast),
+      placeChannels(added, provider, context, this.#broadcast, this.#readerNotes),
     );
     for (const { channel } of next.operations === undefined ? [] : addition.placements) {
       if (channel.kind === "queue") await channel.unresolved.load();
@@ -395,6 +412,7 @@ export class Broker {
       if (channel.kind === "queue") this.#deps.queueChannels.push(channel);
     }
     addition?.route();
+    if (addition !== undefined) void this.#storeFilters();
     this.deletions.configure(next.storage);
     this.applyLimits();
   }
@@ -553,6 +571,7 @@ function placeChannels(
   provider: (name: string) => Provider,
   context: Context,
   broadcast: Broadcast,
+  readerNotes: ReadonlyMap<Provider, ReaderNotes>,
 ): Placement<Channel>[] {
   const subscribers = (topic: string) => broadcast.subscribers(topic);
   const appends = new Map<string, AppendChannel>();
@@ -562,7 +581,8 @@ function placeChannels(
     const home = provider(channel.storage);
     const store = home.append(channel.name);
     store.setMaxBytes(channel.maxBytes);
-    const made = new AppendChannel(channel.name, store, home, channel, context, subscribers);
+    const notes = readerNotes.get(home)!;
+    const made = new AppendChannel(channel.name, store, home, channel, context, subscribers, notes);
     appends.set(channel.name, made);
     placements.push({
       channel: made,

@@ -3,7 +3,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { errorText } from "../platform/log/log.ts";
 import { IMPORTED_LINE_NOTES } from "../storage/notes/rows.ts";
 import { importedOffsets, removeUnsavedNotes } from "../storage/notes/imported_lines.ts";
-import { hasEarlierStore } from "./earlier_store.ts";
+import { hasEarlierStore } from "../storage/opening/earlier_store.ts";
 
 /**
  * Tells the logs which of their records were imported. It also lets the repeat of a killed import into

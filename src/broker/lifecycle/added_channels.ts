@@ -63,7 +63,10 @@ export class AddedChannels {
   ) {
     const channels = placements.map(({ channel }) => channel);
     this.#appends = channels.filter((channel) => channel.kind === "append");
-    for (const channel of this.#appends) this.#starts.set(channel, channel.start);
+    for (const channel of this.#appends) {
+      this.#starts.set(channel, channel.start);
+      channel.placed.dropOutdated();
+    }
     const latest = new Set<Channel | undefined>(channels.filter(({ kind }) => kind === "latest"));
     this.#watcher = {
       copies: ({ topic }) =>
@@ -77,28 +80,34 @@ export class AddedChannels {
     const all = new Set([...routes.placements(), ...this.placements]);
     const future = new Routes([...all], context.limits);
     const lastSeen = context.clock.wall();
-    const writes: Promise<unknown>[] = [];
     for (const [channel, offset] of this.#starts) {
-      const known = new Map(channel.store.readers());
+      const writes: Promise<unknown>[] = [];
       const reaches = (filter: string) =>
         future.placement(channel.name)!.filters.some((claim) => intersects(claim, filter)) &&
         future.touched(filter).includes(channel);
       const save = (reader: string, offset: Offset, expiry: number) => {
-        if (known.has(reader)) return;
+        if (channel.store.hasPosition(reader)) return;
         const start = channel.positionAt(offset);
         this.#saved.set(`${channel.name} ${reader}`, start);
         const position = { reader, ...start, expiry, lastSeen };
         writes.push(channel.store.savePosition(position, "answering"));
       };
-      for (const session of sessions.values()) {
-        if (!session.lifetime.stored || !plainFilters(session).some(reaches)) continue;
+      const subscribers = () =>
+        [...sessions.values()].filter((each) =>
+          each.lifetime.stored && plainFilters(each).some(reaches)
+        );
+      for (const session of subscribers()) {
+        if (session.link === undefined) channel.placed.add(session);
+      }
+      await channel.placed.store();
+      for (const session of subscribers()) {
         save(sessionReader(session.clientId), offset, session.lifetime.expiry);
       }
       for (const { name, filter, size } of shares.values()) {
         if (size > 0 && reaches(filter)) save(groupReader(name), channel.store.next(), 0);
       }
+      await Promise.all(writes);
     }
-    await Promise.all(writes);
   }
 
   route(): void {

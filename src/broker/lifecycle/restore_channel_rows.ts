@@ -162,7 +162,7 @@ class ChannelRestoration {
     // If retention deleted an unacknowledged record, the position stays below the floor until the
     // client returns. A session that will then be replaced needs none of its deliveries.
     const isDeleted = ({ state, offset }: SessionRow) => state === "sent" && offset < floor;
-    const overtaken = !this.context.resumeAtFloor && [...open].some(isDeleted);
+    const overtaken = !channel.resumesAtFloor(session) && [...open].some(isDeleted);
     for (const row of rows) {
       const counts = open.has(row) && !overtaken;
       if (counts && isDeleted(row)) {

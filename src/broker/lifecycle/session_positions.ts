@@ -1,8 +1,8 @@
 import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader } from "../../storage/sessions/readers.ts";
-import { FIRST_OFFSET, type Offset } from "../../storage/record.ts";
+import type { Offset } from "../../storage/record.ts";
+import { intersects } from "../../topics/filter.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
-import type { AppendConsumer } from "../channels/append/consumer.ts";
 import { inBatches } from "../channels/append/retention.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
@@ -56,25 +56,38 @@ export class SessionPositions {
   }
 
   /**
-   * Gives stored subscribers a position in the channels with `start: tail` that are new at this start.
-   * Without one they would begin at the end when they return, and miss what was published meanwhile.
+   * Gives stored subscribers a position in the channels with `start: tail` that this start has added,
+   * brought back or widened. Without one they would begin at the end when they return, and miss what was
+   * published meanwhile. Call it before anything is published. Failed writes are logged and retried.
    */
-  async placeInNewChannels(): Promise<void> {
-    const channels = this.deps.appendChannels
-      .filter(({ policy, end }) => policy.start === "tail" && end === FIRST_OFFSET);
-    if (channels.length === 0) return;
-    const consumers: AppendConsumer[] = [];
-    for (const session of this.registry.values()) {
-      const filters = session.durable ? [...session.subscriptions.keys()].filter(isPlain) : [];
-      for (const channel of channels) {
-        if (!filters.some((filter) => channel.touches(filter))) continue;
-        if (channel.store.hasPosition(sessionReader(session.clientId))) continue;
-        const consumer = channel.join(session, undefined, false);
-        consumer.pause();
-        consumers.push(consumer);
-      }
+  async placeInTailChannels(): Promise<void> {
+    for (const channel of this.deps.appendChannels) {
+      channel.placed.dropOutdated();
+      if (channel.policy.start === "tail") await this.#placeIn(channel);
     }
-    await inBatches(consumers, (consumer) => consumer.storeNow());
+  }
+
+  async #placeIn(channel: AppendChannel): Promise<void> {
+    const gained = channel.notes.gainedFilters(channel.name, this.deps.routes);
+    const lacking: Session[] = [];
+    for (const session of this.registry.values()) {
+      const hasPosition = channel.store.hasPosition(sessionReader(session.clientId));
+      const sought = hasPosition ? gained : channel.policy.filters;
+      if (!session.durable || sought.length === 0) continue;
+      const isConcerned = session.subscriptions.keys().some((filter) =>
+        isPlain(filter) && sought.some((claim) => intersects(claim, filter))
+      );
+      if (!isConcerned) continue;
+      channel.placed.add(session);
+      if (!hasPosition) lacking.push(session);
+    }
+    // A kill must not leave a position without its note, since the next start would not place it again.
+    await channel.placed.store();
+    await inBatches(lacking, (session) => {
+      const consumer = channel.join(session, undefined, false);
+      consumer.pause();
+      return consumer.storeNow();
+    });
   }
 
   passed(session: Session): Set<AppendChannel> {
@@ -92,8 +105,7 @@ export class SessionPositions {
 
   /** Returns the names of the channels in which a session that is resumed will miss records. */
   gaps(session: Session): string[] {
-    if (!this.context.resumeAtFloor) return [];
-    return [...this.passed(session)]
+    return this.#passedAndKept(session)
       .filter((channel) => gapStart(channel.consumer(session)!) !== undefined)
       .map(({ name }) => name);
   }
@@ -104,8 +116,7 @@ export class SessionPositions {
    * @param told the channels that the CONNACK has named
    */
   resumeAtFloor(session: Session, told: readonly string[]): void {
-    if (!this.context.resumeAtFloor) return;
-    for (const channel of this.passed(session)) {
+    for (const channel of this.#passedAndKept(session)) {
       const consumer = channel.consumer(session)!;
       const position = gapStart(consumer);
       closeGap(consumer);
@@ -122,6 +133,12 @@ export class SessionPositions {
         },
       );
     }
+    for (const { placed } of this.deps.appendChannels) placed.returned(session);
+  }
+
+  #passedAndKept(session: Session): AppendChannel[] {
+    const resumes = (channel: AppendChannel) => channel.resumesAtFloor(session);
+    return this.deps.appendChannels.some(resumes) ? [...this.passed(session)].filter(resumes) : [];
   }
 
   logPassed(session: Session, passed: ReadonlySet<AppendChannel>): void {

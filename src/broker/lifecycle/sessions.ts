@@ -50,6 +50,7 @@ import { resume } from "../session/sending.ts";
  * - the CONNECT asks for a clean start,
  * - the session has expired, or has a subscription that is refused now, or
  * - retention has deleted messages that the session had not read, and `resume_at_floor` is off.
+ *   A channel in which it was placed during its absence does not count.
  *
  * A session belongs to the user who authenticated for it. Other users are refused with 0x85 (Client
  * Identifier not valid). The exception is an ACL file that lets users share the client id, or no
@@ -281,7 +282,7 @@ export class Sessions {
       await this.positions.loadAll(held);
       const passed = this.positions.passed(held);
       // A bridge carries many channels and topics. A loss in one must not cost it all the others.
-      const stays = passed.size === 0 || request.bridge || this.context.resumeAtFloor;
+      const stays = request.bridge || passed.values().every((each) => each.resumesAtFloor(held));
       if (stays) return this.#resume(held, request, expiry, settle);
       this.positions.logPassed(held, passed);
       return this.#begin(request, expiry, held, passed, settle);

@@ -154,8 +154,9 @@ export class SessionTeardown {
 
   #cleanupOf(session: Session, channels: readonly AppendChannel[]): (() => Promise<void>)[] {
     const reader = sessionReader(session.clientId);
-    const writes = channels.map(({ store }) => async () => {
-      await store.dropPosition(reader, "departed");
+    const writes = channels.map((channel) => async () => {
+      await channel.store.dropPosition(reader, "departed");
+      channel.notes.forget(channel.name, reader);
     });
     return [...writes, ...this.deps.exactlyOnce.sessionEnded(session)];
   }

@@ -16,7 +16,7 @@ import { toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { APPLIED_LIMITS } from "../../storage/notes/broker_kinds.ts";
 import { OPERATIONS_NOTES } from "../../storage/notes/rows.ts";
-import { hasEarlierStore } from "../earlier_store.ts";
+import { hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import { LossForecast } from "./forecast.ts";
 import { type LimitedData, limitedDataOf, newestValue } from "./limited_data.ts";
 import { lossInWords, narrowed, widened } from "./limits.ts";

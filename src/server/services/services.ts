@@ -24,7 +24,7 @@ import type { BridgeService } from "./bridges.ts";
 import { CertificateWatch } from "./certificates.ts";
 import type { ProcessContext } from "../context.ts";
 import { RetentionChanges } from "../deletions/retention_changes.ts";
-import { earlierStores, hasEarlierStore } from "../earlier_store.ts";
+import { earlierStores, hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import type { HttpService } from "./http.ts";
 import { Identities } from "../identities.ts";
 import type { IngestService } from "./ingest.ts";

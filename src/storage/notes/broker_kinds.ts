@@ -5,6 +5,7 @@ import {
   ALERT_NOTES,
   IMPORTED_LINE_NOTES,
   OPERATIONS_NOTES,
+  READER_NOTES,
   TOKEN_KEY_NOTES,
   USER_NOTES,
 } from "./rows.ts";
@@ -221,6 +222,28 @@ export const IMPORTED_OFFSETS = noteKind({
   topics: /^[^/]+$/,
   shape: CLOSED_DEAD_LETTERS.shape,
   effect: "a session starts anew if retention deletes imported records before it has read them",
+});
+
+/**
+ * The filters of a provider's channels with `start: tail`, as they were last in force. `ceded` has those
+ * of the other channels that take a part of its topics.
+ */
+export const TAIL_FILTERS = noteKind({
+  store: READER_NOTES,
+  topics: /^filters$/,
+  shape: listOf(fields({ channel: text, own: listOf(text), ceded: listOf(text) })),
+  effect: "retention may end an absent session whose channel this start has widened",
+});
+
+/**
+ * A session that was placed in a channel during its absence. `until` is where the channel ended at its
+ * return. The topic has the channel's encoded name and a digest of the client id.
+ */
+export const PLACED_READER = noteKind({
+  store: READER_NOTES,
+  topics: /^placed\//,
+  shape: fields({}, { until: count }),
+  effect: "retention may end a session that has not yet read a new channel",
 });
 
 /** The topic of ntfy that the page offers until the configuration has one. */

@@ -5,6 +5,7 @@ import {
   CLOSED_DEAD_LETTERS,
   IMPORTED_LINES,
   IMPORTED_OFFSETS,
+  PLACED_READER,
   PURGED_DEAD_LETTERS,
   RETENTION_MARKS,
 } from "./broker_kinds.ts";
@@ -26,6 +27,7 @@ export async function forgetChannelNotes(provider: Provider, channel: string): P
     [PURGED_DEAD_LETTERS, `purged/${channel}`],
     [IMPORTED_LINES, `${level}/+`],
     [IMPORTED_OFFSETS, level],
+    [PLACED_READER, `placed/${level}/+`],
     [RETENTION_MARKS, channel],
     [RETENTION_MARKS, `values/${channel}`],
     [RETENTION_MARKS, `deletions/${channel}`],

@@ -32,6 +32,9 @@ export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 /** Which lines of which files the imports into channels have stored, and at which offsets. */
 export const IMPORTED_LINE_NOTES = "$saguin/imported-lines";
 
+/** What a restart must know about the readers of `append` channels, beside their positions. */
+export const READER_NOTES = "$saguin/readers";
+
 /** When the rows of each table arrived whose times come from an unset clock. */
 export const UNDATED_ROW_NOTES = "$saguin/undated-rows";
 

@@ -185,6 +185,12 @@ export const SAMPLES: readonly Sample[] = [
     lines: { digests: "q83vASNFZ4k-", lowest: 5, highest: 5 },
   }),
   samples(broker.IMPORTED_OFFSETS, "log", [], [[1, 4]]),
+  samples(broker.TAIL_FILTERS, "filters", [], [{
+    channel: "orders",
+    own: ["orders/#"],
+    ceded: ["orders/state"],
+  }]),
+  samples(broker.PLACED_READER, "placed/orders/aGFzaA", {}, { until: 7 }),
   samples(broker.CLOSED_DEAD_LETTERS, "closed/jobs", [], [[1, 4]]),
   samples(broker.PURGED_DEAD_LETTERS, "purged/jobs", [], [[1, 4]]),
   samples(broker.SUBSCRIBER_LOSSES, "losses/recent", {

@@ -16,6 +16,8 @@ import { Tail, TAIL_RECORDS } from "../../tail.ts";
 import type { Passing } from "../../diagnostics/losses.ts";
 import { owedRanges, type ReaderPosition, withDoneRanges } from "./acknowledged.ts";
 import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
+import { PlacedReaders } from "./placed_readers.ts";
+import { ReaderNotes } from "./reader_notes.ts";
 import { PositionRounds } from "./position_rounds.ts";
 import { inBatches, type PositionedReader } from "./retention.ts";
 import { ageOf, fromMilliseconds } from "../../../platform/time/clock.ts";
@@ -61,6 +63,7 @@ export class AppendChannel {
   /** The readers that have a position and no session: consumer groups, bridge rules and webhooks. */
   readonly otherReaders = new Set<PositionedReader>();
   readonly unstoredListeners = new Set<(message: Message) => void>();
+  readonly placed: PlacedReaders;
   readonly #consumers = new Map<Session, AppendConsumer>();
   #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
@@ -82,7 +85,9 @@ export class AppendChannel {
     public policy: AppendPolicy,
     private readonly context: Context,
     private readonly subscribers: (topic: string) => readonly Session[],
+    readonly notes = new ReaderNotes(provider, context.drain),
   ) {
+    this.placed = new PlacedReaders(this, notes.placed);
     this.#end = store.next();
     this.setPolicy(policy);
   }
@@ -268,6 +273,11 @@ export class AppendChannel {
 
   touches(filter: string): boolean {
     return this.policy.filters.some((claim) => intersects(claim, filter));
+  }
+
+  /** Returns true if this session outlasts a loss of its records to this channel's retention. */
+  resumesAtFloor(session: Session): boolean {
+    return this.context.resumeAtFloor === true || this.placed.has(session);
   }
 
   get start(): Offset {

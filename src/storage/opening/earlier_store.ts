@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from "node:fs";
-import type { Configuration } from "../config/configuration.ts";
-import type { Provider } from "../storage/contract.ts";
-import { channelOfFile } from "../storage/snapshot/files/file_names.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import type { Provider } from "../contract.ts";
+import { channelOfFile } from "../snapshot/files/file_names.ts";
 
 /** Returns true if an earlier run has left this internal store. To open a store would create it. */
 export function hasEarlierStore(
