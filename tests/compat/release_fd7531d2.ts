@@ -17,7 +17,10 @@ const INCLUDED = [KILLED_MIGRATION, PRESELECTED_TOPIC, SLOW_RABBITMQ];
 
 export const RELEASE_FD7531D2: Release = {
   commit: "fd7531d2",
-  notBlackBox: LATER_NOT_BLACK_BOX,
+  notBlackBox: {
+    ...LATER_NOT_BLACK_BOX,
+    "config/released_examples_test.ts": "It loads earlier examples with the release's own source.",
+  },
   rewrittenHelpers: {
     "support/broker_process.ts": "It can write the line of defaults.",
     "support/small_disk.ts": "A private method is public.",
