@@ -2,6 +2,8 @@ import type { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import type { PublishCallback } from "../broker/publishing/publish.ts";
 import type { UnansweredPublishes } from "../broker/publishing/unanswered.ts";
 import type { FailedWrite, Refusal } from "../broker/refusals/reason.ts";
+import type { PublishPacket } from "./packet.ts";
+import { isSameMessage } from "./repeats.ts";
 
 export type AnswerKind = 0 | 1 | 2;
 
@@ -10,28 +12,47 @@ const PENDING: unique symbol = Symbol("pending");
 const NO_KINDS = new Uint8Array(0);
 const NO_IDS = new Uint16Array(0);
 const NO_SIZES = new Float64Array(0);
-const NO_OUTCOMES: never[] = [];
+const NO_OBJECTS: never[] = [];
 
 /** The ring buffer doubles when it is full. Backpressure on the connection limits that growth. */
 const FIRST_SLOTS = 8;
 
+/** These bound the answered publishes that are kept for comparing with a repeat. */
+const MOST_KEPT = 256;
+const MOST_KEPT_BYTES = 256 * 1024;
+
+/** This bounds the work for a client that gives all its publishes the same packet identifier. */
+const MOST_COMPARISONS = 16;
+
 /**
  * Tracks the unacknowledged publishes of one connection in a ring buffer. Replies are sent in order
  * of arrival, even if storage finishes the publishes in another order (MQTT-4.6.0-2).
+ *
+ * Some clients, such as ESP-IDF, repeat an unanswered publish by a timer. Such a repeat takes a slot
+ * and gets the result of its original. It may be read only after the original has been answered, so
+ * answered publishes stay in the ring until the input has caught up with the client.
  */
 export class OrderedAnswers implements PublishCallback {
   // The arrays are allocated at the first publish, because most connections are idle subscribers.
   #kinds = NO_KINDS;
   #packetIds = NO_IDS;
   #sizes = NO_SIZES;
-  #outcomes: (Refusal | undefined | typeof PENDING)[] = NO_OUTCOMES;
+  #outcomes: (Refusal | undefined | typeof PENDING)[] = NO_OBJECTS;
+  /** The publishes whose repeats are recognised. */
+  #originals: (PublishPacket | undefined)[] = NO_OBJECTS;
   /**
-   * Publishes are numbered in order of arrival. `#head` is the number of the oldest unacknowledged
-   * publish, and `#next` is the number for the next publish.
+   * Publishes are numbered in order of arrival. `#kept` is the number of the oldest publish in the
+   * ring, `#head` that of the oldest unacknowledged one, and `#next` that of the next one.
    */
+  #kept = 0;
   #head = 0;
   #next = 0;
   #bytes = 0;
+  #keptBytes = 0;
+  #originalCount = 0;
+  #keepsAnswered = false;
+  /** The numbers of the repeats that wait for a result, by the number of their original. */
+  #repeats: Map<number, number[]> | undefined;
   user = "";
   address = "";
   pace: PublisherPace | undefined;
@@ -65,12 +86,19 @@ export class OrderedAnswers implements PublishCallback {
     return this.#bytes;
   }
 
+  /** True if a payload is needed for comparing it with a repeat. */
+  get hasOriginals(): boolean {
+    return this.#originalCount > 0;
+  }
+
   /**
    * Returns a sequence number, which the caller later passes to `answered` with the result of the
    * publish.
+   * @param original the publish, if its repeats are to be recognised. Its payload must not change
+   *   while it is in the ring
    */
-  push(kind: AnswerKind, packetId: number, bytes: number): number {
-    if (this.outstanding === this.#kinds.length) this.#grow();
+  push(kind: AnswerKind, packetId: number, bytes: number, original?: PublishPacket): number {
+    if (this.#next - this.#kept === this.#kinds.length) this.#grow();
     const token = this.#next++;
     const slot = token & (this.#kinds.length - 1);
     this.#kinds[slot] = kind;
@@ -78,7 +106,64 @@ export class OrderedAnswers implements PublishCallback {
     this.#sizes[slot] = bytes;
     this.#outcomes[slot] = PENDING;
     this.#bytes += bytes;
+    if (original !== undefined) {
+      this.#originals[slot] = original;
+      this.#originalCount++;
+    }
     return token;
+  }
+
+  /** If a QoS 1 publish with DUP repeats one in the ring, gives it that one's answer and returns true. */
+  takeRepeat(publish: PublishPacket): boolean {
+    const original = this.#originalOf(publish);
+    if (original === undefined) return false;
+    const outcome = this.#outcomes[original & (this.#kinds.length - 1)];
+    const token = this.push(1, publish.packetId, 0);
+    if (outcome === PENDING) (this.#repeats ??= new Map()).getOrInsert(original, []).push(token);
+    else {
+      this.#outcomes[token & (this.#kinds.length - 1)] = outcome;
+      this.#writeReady();
+    }
+    return true;
+  }
+
+  /**
+   * After its answer, an identifier may stand for a new message even with DUP (MQTT-4.3.2-5). So an
+   * answered publish counts only if it is the last with that identifier, and came without DUP. Its
+   * client would have sent a new message without DUP too.
+   */
+  #originalOf(publish: PublishPacket): number | undefined {
+    const mask = this.#kinds.length - 1;
+    let compared = 0;
+    for (let token = this.#next - 1; token >= this.#kept && compared < MOST_COMPARISONS; token--) {
+      if (this.#packetIds[token & mask] !== publish.packetId) continue;
+      const original = this.#originals[token & mask];
+      if (original === undefined) continue;
+      if (token < this.#head && (compared > 0 || original.dup)) return undefined;
+      if (isSameMessage(original, publish)) return token;
+      compared++;
+    }
+  }
+
+  /** Returns true if a publish is unanswered, and its payload is needed for comparing. */
+  awaitsAsOriginal(token: number): boolean {
+    return token >= this.#head && this.#originals[token & (this.#kinds.length - 1)] !== undefined;
+  }
+
+  /** Call it if the payload of the latest publish is about to change. */
+  forgetLatest(): void {
+    if (this.#kept < this.#next) this.#forget((this.#next - 1) & (this.#kinds.length - 1));
+  }
+
+  /** Says that packets have arrived which the client may have sent before it had the next answers. */
+  inputArrived(): void {
+    this.#keepsAnswered = true;
+  }
+
+  /** Says that everything that the client has sent was read. */
+  inputCaughtUp(): void {
+    this.#keepsAnswered = false;
+    this.#dropAnswered();
   }
 
   answered(token: number, refusal: Refusal | undefined): void {
@@ -91,16 +176,51 @@ export class OrderedAnswers implements PublishCallback {
         this.#outcomes[own] = withCode;
       }
     }
-    if (token !== this.#head) return;
+    if (this.#repeats !== undefined) this.#settleRepeats(this.#repeats, token);
+    if (token === this.#head) this.#writeReady();
+  }
+
+  #settleRepeats(repeats: Map<number, number[]>, original: number): void {
+    const mask = this.#kinds.length - 1;
+    for (const token of repeats.get(original) ?? []) {
+      this.#outcomes[token & mask] = this.#outcomes[original & mask];
+    }
+    repeats.delete(original);
+    if (repeats.size === 0) this.#repeats = undefined;
+  }
+
+  #writeReady(): void {
+    const mask = this.#kinds.length - 1;
     while (this.#head < this.#next) {
       const slot = this.#head & mask;
       const outcome = this.#outcomes[slot];
-      if (outcome === PENDING) return;
-      this.#outcomes[slot] = undefined;
+      if (outcome === PENDING) break;
       this.#bytes -= this.#sizes[slot];
+      this.#keptBytes += this.#sizes[slot];
       this.#head++;
       this.write(this.#kinds[slot] as AnswerKind, this.#packetIds[slot], outcome);
     }
+    this.#dropAnswered();
+  }
+
+  #dropAnswered(): void {
+    const mask = this.#kinds.length - 1;
+    while (this.#kept < this.#head) {
+      const slot = this.#kept & mask;
+      const stays = this.#keepsAnswered && this.#originals[slot] !== undefined &&
+        this.#head - this.#kept <= MOST_KEPT && this.#keptBytes <= MOST_KEPT_BYTES;
+      if (stays) return;
+      this.#forget(slot);
+      this.#outcomes[slot] = undefined;
+      this.#keptBytes -= this.#sizes[slot];
+      this.#kept++;
+    }
+  }
+
+  #forget(slot: number): void {
+    if (this.#originals[slot] === undefined) return;
+    this.#originals[slot] = undefined;
+    this.#originalCount--;
   }
 
   #grow(): void {
@@ -110,17 +230,20 @@ export class OrderedAnswers implements PublishCallback {
     const packetIds = new Uint16Array(grown);
     const sizes = new Float64Array(grown);
     const outcomes = new Array(grown).fill(undefined);
-    for (let token = this.#head; token < this.#next; token++) {
+    const originals = new Array(grown).fill(undefined);
+    for (let token = this.#kept; token < this.#next; token++) {
       const from = token & (size - 1);
       const to = token & (grown - 1);
       kinds[to] = this.#kinds[from];
       packetIds[to] = this.#packetIds[from];
       sizes[to] = this.#sizes[from];
       outcomes[to] = this.#outcomes[from];
+      originals[to] = this.#originals[from];
     }
     this.#kinds = kinds;
     this.#packetIds = packetIds;
     this.#sizes = sizes;
     this.#outcomes = outcomes;
+    this.#originals = originals;
   }
 }

@@ -122,7 +122,6 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     this.address = arrival.address;
     this.#openedAt = clock.monotonic() / 1_000 | 0;
     this.keepAlive = new KeepAlive(clock, timers, link, () => this.end(SILENT));
-    this.input = new PacketInput(link, this, broker.context);
     this.output = new OutputQueue(link, broker.context, this);
     this.output.packets.traced = this;
     this.#answers = new OrderedAnswers((kind, packetId, refusal) => {
@@ -130,6 +129,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       this.#requests?.answer(kind, packetId, refusal);
     });
     this.#answers.address = this.address;
+    this.input = new PacketInput(link, this, this.#answers, broker.context);
     this.pacing = new Pacing(this.#answers, this.keepAlive, timers);
   }
 

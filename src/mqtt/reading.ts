@@ -1,6 +1,8 @@
 import { clearImmediate, setImmediate } from "node:timers";
 import type { Context } from "../broker/context.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
+import type { OrderedAnswers } from "./answers.ts";
+import { InputBacklog } from "./input_backlog.ts";
 import { Decoder } from "./codec/decoder.ts";
 import { MalformedPacket } from "./codec/fault.ts";
 import { InputBuffer } from "../platform/input_buffer.ts";
@@ -66,14 +68,18 @@ export class PacketInput {
   readonly #onError = this.#failed.bind(this);
   #uncount: (() => void) | undefined;
   #readHadBatch = false;
+  #readHadRelease = false;
+  readonly #backlog: InputBacklog;
   /** Called once, when bytes arrive after everything that the client had sent was read. */
   afterPause: (() => void) | undefined;
 
   constructor(
     private readonly link: ByteLink,
     private readonly handler: PacketHandler,
+    private readonly answers: OrderedAnswers,
     private readonly context: Context,
   ) {
+    this.#backlog = new InputBacklog(answers);
     this.#decoder = new Decoder({
       maximumPacketSize: context.limits.maxMessageSize,
       maximumConnectSize: context.limits.maxConnectSize,
@@ -84,6 +90,8 @@ export class PacketInput {
     if (!this.handler.reading) return this.#ended();
     const reading = this.link.read(this.#input.space());
     (this.afterPause ? this.#noticePause(reading) : reading).then(this.#onRead, this.#onError);
+    // The rest of an unfinished packet is still on its way.
+    if (this.#backlog.exists && this.#decoder.carryBytes === 0) this.#backlog.endIfQuiet();
   }
 
   /** Bytes that have already arrived are read within one turn of the event loop. */
@@ -100,9 +108,13 @@ export class PacketInput {
     return count;
   }
 
-  /** Says that nothing refers to a decoded payload any more, so the next read may overwrite it. */
-  release(payload: Uint8Array): void {
-    this.#decoder.release(payload);
+  /**
+   * Says that only the answers may still refer to a decoded payload. A later read may overwrite it
+   * once they have no originals. Returns true if it may be overwritten at once.
+   */
+  release(payload: Uint8Array): boolean {
+    this.#readHadRelease = true;
+    return this.#decoder.release(payload);
   }
 
   /** Takes the packets of the same type that have arrived right behind the one being handled. */
@@ -178,6 +190,7 @@ export class PacketInput {
     try {
       this.context.counters.bytesReceived += count;
       handler.bytesReceived += count;
+      this.#backlog.bytesArrived();
       // The rest comes before decoding, which is the step that allocates memory.
       const restMs = memory.restAfter(count);
       const waiting = restMs > 0 ? this.#decodeAfter(restMs, count) : this.#decode(count);
@@ -189,6 +202,7 @@ export class PacketInput {
 
   async #decodeAfter(restMs: number, count: number): Promise<void> {
     const { pacing } = this.handler;
+    this.#backlog.exists = true;
     pacing.busy = pacing.rest(restMs);
     await pacing.untilReady();
     // Connections that are closed for lack of memory must not enlarge their buffers any more.
@@ -212,7 +226,10 @@ export class PacketInput {
     const { handler, handler: { pacing }, context: { clock } } = this;
     const decoder = this.#decoder;
     while (handler.reading) {
-      if (pacing.mustWait) await pacing.untilReady();
+      if (pacing.mustWait) {
+        this.#backlog.exists = true;
+        await pacing.untilReady();
+      }
       if (!decoder.paused && count <= INPUT_BYTES.smallest) break;
       // Yield, or packets that need no waiting would block the event loop until the buffer is
       // empty.
@@ -233,8 +250,10 @@ export class PacketInput {
   #readOn(count: number, carried: number): Promise<void> | void {
     const { handler, handler: { pacing, output } } = this;
     const decoder = this.#decoder;
-    this.#input.used(count, decoder.holdsInput, this.#readHadBatch);
-    this.#readHadBatch = false;
+    this.#judgeBacklog(count);
+    const held = decoder.holdsInput || this.#readHadRelease && this.answers.hasOriginals;
+    this.#input.used(count, held, this.#readHadBatch);
+    this.#readHadBatch = this.#readHadRelease = false;
     if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) {
       this.#countUnfinished(Math.max(count, decoder.carryBytes - carried));
     }
@@ -245,6 +264,15 @@ export class PacketInput {
     }
     // If these packets are being stored, their commit begins first, and the read starts meanwhile.
     return pacing.idle ? this.read() : this.#readAfter(undefined);
+  }
+
+  /** Decides after a read whether answered publishes stay for comparing with a repeat. */
+  #judgeBacklog(count: number): void {
+    const { answers } = this;
+    const backlog = this.#backlog;
+    backlog.exists ||= this.#input.isOutgrownBy(count) ||
+      this.#decoder.carryBytes > 0 && answers.outstanding > 0;
+    if (!backlog.exists || !answers.hasOriginals || memory.short) backlog.end();
   }
 
   async #readAfter(waiting: Promise<void> | undefined): Promise<void> {

@@ -117,6 +117,11 @@ export class Requests {
       this.link.end(request);
       return false;
     }
+    // A repeat is not charged, or a client at its rate limit would fall behind ever further.
+    if (request.dup && request.qos === 1 && this.answers.takeRepeat(request)) {
+      this.link.input.release(request.payload);
+      return !this.pacing.mustWait && !this.#mayBeLong();
+    }
     const over = this.#charge(request);
     if (over === undefined) return this.#publish(request);
     this.pacing.busy = this.#publishLater(request, over);
@@ -147,8 +152,21 @@ export class Requests {
     this.#publish(request);
   }
 
+  /**
+   * Gives a publish its place among the answers. `ExactlyOnce` finds the repeats at QoS 2, and a
+   * saguin's bridge repeats only on a new connection.
+   */
+  #expectAnswer(request: PublishPacket): number {
+    const { qos, packetId, payload } = request;
+    const mayRepeat = qos === 1 && this.link.dialect === PLAIN_MQTT;
+    return this.answers.push(qos, packetId, payload.byteLength, mayRepeat ? request : undefined);
+  }
+
   #refuse(request: PublishPacket, refusal: Refusal): void {
-    const token = this.answers.push(request.qos, request.packetId, 0);
+    // Without memory, the payload is not kept for comparing.
+    const token = refusal === OUT_OF_MEMORY
+      ? this.answers.push(request.qos, request.packetId, 0)
+      : this.#expectAnswer(request);
     this.broker.publisher.refuse(request, this.session.clientId, this.answers, token, refusal);
   }
 
@@ -207,7 +225,7 @@ export class Requests {
       return false;
     }
     if (qos === 1 && publisher.direct.isOn) this.#allowDirectWay();
-    const token = this.answers.push(qos, packetId, bytes);
+    const token = this.#expectAnswer(request);
     const { overloaded, fanOut, payloadFree, hasItsShare } = qos === 2
       ? this.broker.exactlyOnce.hold(session, request, route, this.answers, token)
       : publisher.publish(request, session.clientId, this.answers, token, access?.rules, route);
@@ -220,7 +238,9 @@ export class Requests {
       if (isOnWillTopic) this.broker.clients.publishedOnWillTopic(session);
       else this.broker.clients.publishedBirth(will!);
     }
-    if (payloadFree) this.link.input.release(request.payload);
+    if (payloadFree && !this.answers.awaitsAsOriginal(token)) {
+      if (this.link.input.release(request.payload)) this.answers.forgetLatest();
+    }
     // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its
     // publishes. Waiting for a PUBREL would deadlock, so read one Receive Maximum of publishes at a
     // time.
@@ -271,7 +291,7 @@ export class Requests {
    */
   async #respond(request: PublishPacket): Promise<void> {
     const { session, broker, answers } = this;
-    const token = answers.push(request.qos, request.packetId, request.payload.byteLength);
+    const token = this.#expectAnswer(request);
     try {
       const refusal = await broker.clients.request(session, this.link, request);
       if (refusal === undefined) answers.answered(token, undefined);
@@ -316,7 +336,7 @@ export class Requests {
     const { session, broker } = this;
     if (!this.link.open) return;
     const { qos, packetId } = request;
-    const token = this.answers.push(qos, packetId, request.payload.byteLength);
+    const token = this.#expectAnswer(request);
     const applies = qos !== 2 || broker.exactlyOnce.apply(session, packetId, request);
     // A worker that has lost its state may reuse a packet identifier for another job. The
     // Correlation Data identifies the job, so every response is processed; a true duplicate finds

@@ -39,6 +39,12 @@ export class InputBuffer {
     return this.#bytes.subarray(this.#at, this.#at + count);
   }
 
+  /** Returns true if a read has filled the buffer before it has grown to its largest size. */
+  isOutgrownBy(count: number): boolean {
+    const size = this.#bytes.length;
+    return count === size - this.#at && size < this.bounds.largest;
+  }
+
   /**
    * @param held true if decoded packets still point to the bytes, which must not be overwritten
    * @param isCostly true if each read costs a flush. Half a buffer then counts as full, because short

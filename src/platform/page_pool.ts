@@ -34,12 +34,15 @@ export class PagePool {
     return bytes > LARGEST_POOLED_BYTES ? undefined : this.#free[sizeIndex(bytes)].pop();
   }
 
-  giveBack(page: Uint8Array): void {
+  /** Returns true if the pool has taken the page. */
+  giveBack(page: Uint8Array): boolean {
     const { length } = page;
-    if (length > LARGEST_POOLED_BYTES) return;
+    if (length > LARGEST_POOLED_BYTES) return false;
     const index = sizeIndex(length);
     const free = this.#free[index];
-    if (length === PAGE_BYTES[index] && free.length * length < POOLED_BYTES) free.push(page);
+    const takes = length === PAGE_BYTES[index] && free.length * length < POOLED_BYTES;
+    if (takes) free.push(page);
+    return takes;
   }
 }
 

@@ -42,3 +42,49 @@ Deno.test("answers count what waits, in publishes and bytes", () => {
   answers.answered(first, undefined);
   assert.deepEqual([answers.outstanding, answers.outstandingBytes], [0, 0]);
 });
+
+function publish(packetId: number, dup: boolean, bytes = 1) {
+  const payload = new Uint8Array(bytes);
+  return { topic: "a", qos: 1, retain: false, properties: {}, packetId, dup, payload };
+}
+
+/** Returns answers that have given these publishes their result while the input was behind. */
+function answeredBehind(...all) {
+  const answers = new OrderedAnswers(() => {});
+  answers.inputArrived();
+  for (const each of all) {
+    answers.answered(answers.push(1, each.packetId, each.payload.length, each), undefined);
+  }
+  return answers;
+}
+
+Deno.test("answered publishes are kept for their repeats only until the input has caught up", () => {
+  const answers = answeredBehind(publish(1, false));
+  assert.equal(answers.takeRepeat(publish(1, true)), true);
+  answers.inputCaughtUp();
+  assert.equal(answers.hasOriginals, false);
+  assert.equal(answers.takeRepeat(publish(1, true)), false);
+});
+
+Deno.test("the kept publishes are bounded in number and in bytes", () => {
+  const many = answeredBehind(...Array.from({ length: 300 }, (_, i) => publish(i + 1, false)));
+  assert.deepEqual([44, 45].map((id) => many.takeRepeat(publish(id, true))), [false, true]);
+  const large = answeredBehind(publish(1, false, 200_000), publish(2, false, 200_000));
+  assert.deepEqual([1, 2].map((id) => large.takeRepeat(publish(id, true, 200_000))), [false, true]);
+});
+
+Deno.test("MQTT-4.3.2-5 an answered publish has no repeat if it came with DUP, or its identifier was used again", () => {
+  assert.equal(answeredBehind(publish(1, true)).takeRepeat(publish(1, true)), false);
+  const reused = answeredBehind(publish(1, false), publish(1, false, 2));
+  assert.equal(reused.takeRepeat(publish(1, true)), false);
+});
+
+Deno.test("a repeat waits for the refusal of its original, also while the ring grows", () => {
+  const left = [];
+  const answers = new OrderedAnswers((_kind, packetId, refusal) => left.push([packetId, refusal]));
+  const token = answers.push(1, 1, 1, publish(1, false));
+  for (let count = 0; count < 20; count++) answers.takeRepeat(publish(1, true));
+  assert.deepEqual(left, []);
+  answers.answered(token, REFUSED);
+  assert.deepEqual(left, Array(21).fill([1, REFUSED]));
+});

@@ -90,12 +90,16 @@ export class Decoder {
     return this.#views > 0 || this.#at < this.#chunk.length;
   }
 
-  /** Has an effect only during `onPacket`, and only for the payload of that packet. */
-  release(payload: Uint8Array): void {
-    if (payload !== this.#view) return;
+  /**
+   * Has an effect only during `onPacket`, and only for the payload of that packet. Returns true if
+   * its bytes have gone to the pool, where anybody may overwrite them.
+   */
+  release(payload: Uint8Array): boolean {
+    if (payload !== this.#view) return false;
     this.#view = undefined;
-    if (this.#assembled === undefined) this.#views--;
-    else sharedPages.giveBack(this.#assembled);
+    if (this.#assembled !== undefined) return sharedPages.giveBack(this.#assembled);
+    this.#views--;
+    return false;
   }
 
   get carryBytes(): number {
