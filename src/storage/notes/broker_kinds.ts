@@ -246,6 +246,18 @@ export const PLACED_READER = noteKind({
   effect: "retention may end a session that has not yet read a new channel",
 });
 
+/**
+ * Stands for the `filterProgress` of a position that PostgreSQL has stored without it. The topic is made
+ * as that of `PLACED_READER`.
+ */
+export const REFUSED_PROGRESS = noteKind({
+  store: READER_NOTES,
+  topics: /^progress\//,
+  shape: fields({}, { beginnings: listOf(fields({ offset: count }, { endsAt: integer })) }),
+  problem: "critical",
+  effect: "a reader may miss the rest of a replay",
+});
+
 /** The topic of ntfy that the page offers until the configuration has one. */
 export const PHONE_TOPIC = noteKind({
   store: OPERATIONS_NOTES,

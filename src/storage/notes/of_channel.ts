@@ -7,6 +7,7 @@ import {
   IMPORTED_OFFSETS,
   PLACED_READER,
   PURGED_DEAD_LETTERS,
+  REFUSED_PROGRESS,
   RETENTION_MARKS,
 } from "./broker_kinds.ts";
 import type { NoteKind } from "./kind.ts";
@@ -28,6 +29,7 @@ export async function forgetChannelNotes(provider: Provider, channel: string): P
     [IMPORTED_LINES, `${level}/+`],
     [IMPORTED_OFFSETS, level],
     [PLACED_READER, `placed/${level}/+`],
+    [REFUSED_PROGRESS, `progress/${level}/+`],
     [RETENTION_MARKS, channel],
     [RETENTION_MARKS, `values/${channel}`],
     [RETENTION_MARKS, `deletions/${channel}`],

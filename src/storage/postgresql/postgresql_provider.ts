@@ -128,6 +128,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     return this.#ownership?.lapsed !== false;
   }
 
+  get progressRefusal(): ProgressColumn["refusal"] {
+    return this.deps?.writer.deps.progressColumn.refusal;
+  }
+
   get lost(): string | undefined {
     return this.#ownership?.ended?.message;
   }

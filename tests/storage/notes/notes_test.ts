@@ -11,7 +11,7 @@ import { StorageFailure } from "../../../src/storage/contract.ts";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
 import { retainedText, storeRows } from "../../../src/storage/notes/rows.ts";
 import { SENT_STREAM } from "../../../src/storage/notes/bridge_kinds.ts";
-import { RUN_TIME_USER } from "../../../src/storage/notes/broker_kinds.ts";
+import { REFUSED_PROGRESS, RUN_TIME_USER } from "../../../src/storage/notes/broker_kinds.ts";
 import {
   garbledKind,
   kindOfNote,
@@ -119,7 +119,9 @@ Deno.test("S350 S351 the broker and the check judge any garbling alike, and only
         assert.equal(await notes.read(topic), undefined);
         const { warning, critical } = provider.garbled;
         const told = [[...warning.effects], [...critical.effects]];
-        const losesData = [ALERT_CHANGE, SPARKPLUG_BIRTH].some((each) => each === kind);
+        const losesData = [ALERT_CHANGE, REFUSED_PROGRESS, SPARKPLUG_BIRTH].some((each) =>
+          each === kind
+        );
         if (kind === SENT_STREAM) assert.deepEqual(told, [[], []]);
         else assert.deepEqual(told, losesData ? [[], [kind.effect]] : [[kind.effect], []]);
         assert.deepEqual(log.lines.map(({ level, fields }) => [level, fields.note]), [[

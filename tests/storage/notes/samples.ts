@@ -191,6 +191,9 @@ export const SAMPLES: readonly Sample[] = [
     ceded: ["orders/state"],
   }]),
   samples(broker.PLACED_READER, "placed/orders/aGFzaA", {}, { until: 7 }),
+  samples(broker.REFUSED_PROGRESS, "progress/log/aGFzaA", {}, {
+    beginnings: [{ offset: 1 }, { offset: 4, endsAt: 1800 }],
+  }),
   samples(broker.CLOSED_DEAD_LETTERS, "closed/jobs", [], [[1, 4]]),
   samples(broker.PURGED_DEAD_LETTERS, "purged/jobs", [], [[1, 4]]),
   samples(broker.SUBSCRIBER_LOSSES, "losses/recent", {

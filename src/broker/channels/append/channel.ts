@@ -18,6 +18,7 @@ import { owedRanges, type ReaderPosition, withDoneRanges } from "./acknowledged.
 import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
 import { PlacedReaders } from "./placed_readers.ts";
 import { ReaderNotes } from "./reader_notes.ts";
+import { RefusedProgress } from "./refused_progress.ts";
 import { PositionRounds } from "./position_rounds.ts";
 import { inBatches, type PositionedReader } from "./retention.ts";
 import { ageOf, fromMilliseconds } from "../../../platform/time/clock.ts";
@@ -64,6 +65,7 @@ export class AppendChannel {
   readonly otherReaders = new Set<PositionedReader>();
   readonly unstoredListeners = new Set<(message: Message) => void>();
   readonly placed: PlacedReaders;
+  readonly refusedProgress: RefusedProgress;
   readonly #consumers = new Map<Session, AppendConsumer>();
   #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
@@ -88,6 +90,7 @@ export class AppendChannel {
     readonly notes = new ReaderNotes(provider, context.drain),
   ) {
     this.placed = new PlacedReaders(this, notes.placed);
+    this.refusedProgress = new RefusedProgress(name, provider, notes.progress, context.timers);
     this.#end = store.next();
     this.setPolicy(policy);
   }
@@ -332,7 +335,8 @@ export class AppendChannel {
   }
 
   /** Delivery starts only when one of the session's subscriptions matches the channel. */
-  restore(session: Session, stored: ReaderPosition): AppendConsumer {
+  restore(session: Session, position: ReaderPosition): AppendConsumer {
+    const stored = this.refusedProgress.complete(sessionReader(session.clientId), position);
     const consumer = this.#add(session, stored, stored);
     consumer.pause();
     return consumer;

@@ -4,12 +4,14 @@
  */
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
+import type { Provider } from "../../contract.ts";
 import { PROGRESS_COLUMN } from "../../database/columns/progress_column.ts";
 import type { Write } from "../../database/requests/messages.ts";
 import { countNewColumn } from "../bookkeeping/usage.ts";
 import { sqlState } from "../client/connection.ts";
 import type { Runner, Statement } from "../client/statement.ts";
 import type { PostgresqlTransactions } from "../client/transactions.ts";
+import { isLockTimeout } from "../tables/locks.ts";
 
 export const FIND_PROGRESS_COLUMN: Statement = [
   `SELECT 1 FROM pg_attribute WHERE attrelid = 'positions'::regclass AND attname = '${PROGRESS_COLUMN}'`,
@@ -30,6 +32,7 @@ export async function addingProgressColumn(runner: Runner): Promise<Statement[]>
 }
 
 export class ProgressColumn {
+  refusal: Provider["progressRefusal"];
   #refusedAt: number | undefined;
 
   constructor(
@@ -50,6 +53,7 @@ export class ProgressColumn {
     try {
       await transactions.send([LIMIT_WAIT, ...await addingProgressColumn(transactions)], []);
       this.exists = true;
+      this.refusal = undefined;
     } catch (error) {
       if (sqlState(error) === undefined) throw error;
       if (this.#refusedAt === undefined) {
@@ -58,6 +62,7 @@ export class ProgressColumn {
           error: errorText(error),
         });
       }
+      this.refusal = isLockTimeout(error) ? "lock" : "other";
       this.#refusedAt = clock.monotonic();
     }
   }
