@@ -247,6 +247,21 @@ Deno.test("a message in flight is lost if its client returns with a smaller Maxi
   assert.deepEqual(await site.alerts(), [ofSize(2)]);
 });
 
+Deno.test("a retained message that is too large is lost only if it is published to a subscription", async () => {
+  await using site = await Site.open();
+  const small = { maximumPacketSize: 500 };
+  const dropped = () => site.broker.context.counters.sessionDeliveriesDropped.get("too_large");
+  await site.send("a", 1, { retain: true });
+  using _display = await site.subscriber("display", "a", small);
+  using first = await site.subscriber("shrinking", "a");
+  await first.expect("publish");
+  using _second = await site.connect("shrinking", small);
+  await until("the drops", () => dropped() === 2);
+  assert.deepEqual(await site.alerts(), []);
+  await site.send("a", 1, { retain: true });
+  assert.deepEqual(await site.alerts(), [ofSize(2)]);
+});
+
 Deno.test("expiry, a clean start, Forget, QoS 0 and a session that is not durable raise none", async () => {
   await using site = await Site.open();
   for (const [clientId, sessionExpiry] of [["expiring", 60], ["clean", 600], ["forgotten", 600]]) {

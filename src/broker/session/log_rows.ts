@@ -187,7 +187,7 @@ export class LogRows implements WindowSource {
   }
 
   tooLarge({ delivery }: WindowEntry): void {
-    lostForSize(this.session, delivery.message.topic, this.queue.context);
+    lostForSize(this.session, delivery.message, this.queue.context);
   }
 
   /** Gives a delivery up for another member. Returns false if it is no longer in flight. */

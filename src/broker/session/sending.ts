@@ -212,7 +212,7 @@ export function send(
   if (sent) counters.delivered++;
   else if (!source.neverSkips) {
     counters.sessionDeliveriesDropped.add("too_large");
-    if (kept) lostForSize(session, outgoing.message.topic, source.context);
+    if (kept && !outgoing.asState) lostForSize(session, outgoing.message, source.context);
   }
   return sent || "too large";
 }

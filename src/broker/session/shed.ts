@@ -1,3 +1,4 @@
+import type { BorrowedMessage } from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "./session.ts";
@@ -21,9 +22,11 @@ export function shedForRoom(session: Session, { counters, clock, log }: Context)
 }
 
 /** Reports a delivery at QoS 1 or 2 that was dropped for its size. */
-export function lostForSize(session: Session, topic: string, context: Context): void {
+export function lostForSize(session: Session, message: BorrowedMessage, context: Context): void {
+  // This is the copy for a new subscription. The retained message itself is still there.
+  if (message.retain && message.onlyFor !== "") return;
   // The end of the alert could be too large as well, and would raise it again.
-  if (!isSystem(topic)) context.subscriberLosses.ofSession(session, "too_large");
+  if (!isSystem(message.topic)) context.subscriberLosses.ofSession(session, "too_large");
 }
 
 /** A drop at QoS 0 can happen for every message, so it is logged only at debug level. */
