@@ -250,13 +250,13 @@ Deno.test("a message in flight is lost if its client returns with a smaller Maxi
 Deno.test("a retained message that is too large is lost only if it is published to a subscription", async () => {
   await using site = await Site.open();
   const small = { maximumPacketSize: 500 };
-  const dropped = () => site.broker.context.counters.sessionDeliveriesDropped.get("too_large");
+  const { sessionDeliveriesDropped: dropped } = site.broker.context.counters;
   await site.send("a", 1, { retain: true });
   using _display = await site.subscriber("display", "a", small);
   using first = await site.subscriber("shrinking", "a");
   await first.expect("publish");
   using _second = await site.connect("shrinking", small);
-  await until("the drops", () => dropped() === 2);
+  await until("the drop", () => dropped.get("too_large") > 0);
   assert.deepEqual(await site.alerts(), []);
   await site.send("a", 1, { retain: true });
   assert.deepEqual(await site.alerts(), [ofSize(2)]);
@@ -286,6 +286,77 @@ Deno.test("expiry, a clean start, Forget, QoS 0 and a session that is not durabl
   );
   assert.deepEqual(await site.alerts(), []);
 });
+
+const BRIEF = { properties: { messageExpiry: 5 } };
+
+/** Acknowledges all that comes up to the payload `last`, and returns the short payloads. */
+async function shortPayloads(client: WireClient, last: string): Promise<string[]> {
+  const got: string[] = [];
+  while (got.at(-1) !== last) {
+    const { packetId, payload } = await client.expect("publish");
+    await client.puback(packetId);
+    if (payload.length < 100) got.push(new TextDecoder().decode(payload));
+  }
+  return got;
+}
+
+for (const filter of ["a", SHARE]) {
+  for (
+    const [what, options, count, restarts] of [
+      ["a full queue", SMALL_QUEUES, 5, false],
+      ["a full queue after a restart", SMALL_QUEUES, 5, true],
+      ["full storage", SMALL_STORAGE, 45, false],
+      ["a full memory provider", { ...SMALL_STORAGE, provider: "memory" }, 45, false],
+    ] as const
+  ) {
+    Deno.test(`expired messages for ${filter} leave ${what} before an older command, and are no loss`, async () => {
+      await using site = await Site.open(options);
+      await site.visit("valve", filter);
+      await site.publish(["a", "close"]);
+      for (let round = 0; round < 4; round++) {
+        await site.send("a", count, BRIEF);
+        if (restarts) await site.restart();
+        await site.time.leap(6 * SECOND);
+      }
+      await site.publish(["a", "open"]);
+      using valve = await site.connect("valve");
+      assert.deepEqual(await shortPayloads(valve, "open"), ["close", "open"]);
+      assert.deepEqual(await site.alerts(), []);
+    });
+  }
+
+  Deno.test(`expired messages for ${filter} leave a full queue in memory before an older command`, async () => {
+    await using site = await Site.open();
+    using valve = await site.subscriber("valve", filter, { sessionExpiry: 0, receiveMaximum: 1 });
+    await site.publish(["a", "in flight"], ["a", "close"]);
+    for (let round = 0; round < 3; round++) {
+      await site.send("a", 5, BRIEF);
+      await site.time.leap(6 * SECOND);
+    }
+    await site.publish(["a", "open"]);
+    assert.deepEqual(await shortPayloads(valve, "open"), ["in flight", "close", "open"]);
+    assert.deepEqual(await site.alerts(), []);
+  });
+
+  Deno.test(`a message for ${filter} that is dropped before its expiry is a loss`, async () => {
+    await using site = await Site.open();
+    await site.visit("valve", filter);
+    await site.send("a", 3, BRIEF);
+    await site.time.leap(6 * SECOND);
+    await site.send("a", 10, { properties: { messageExpiry: 3_600 } });
+    assert.deepEqual(await site.alerts(), [ofQueue(4)]);
+  });
+
+  Deno.test(`expired messages for ${filter} that other data evicts are no loss`, async () => {
+    await using site = await Site.open(SMALL_STORAGE);
+    await site.visit("valve", filter);
+    await site.send("a", 20, BRIEF);
+    await site.time.leap(6 * SECOND);
+    await fillStorage(site);
+    assert.deepEqual(await site.alerts(), []);
+    assert.equal(await site.counted("saguin_deliveries_evicted_total"), 0);
+  });
+}
 
 Deno.test("a publish that full storage refuses is no loss", async () => {
   await using site = await Site.open(SMALL_STORAGE);

@@ -6,9 +6,10 @@ import { ENTRY_BYTES } from "../session/window.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { memory } from "../../platform/memory/account.ts";
-import { Fifo } from "../../platform/collections/fifo.ts";
+import { ExpiringFifo } from "../../platform/collections/expiring_fifo.ts";
 import { type Borrower, Loan } from "../room/loan.ts";
 import { type LogReader, logReaders, memoryFallbacks } from "./log_reader.ts";
+import { expiresAt } from "../session/delivery.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import {
   admit,
@@ -31,10 +32,12 @@ interface QueuedDelivery extends Pick<Outgoing, "message" | "bytes" | "atOnce"> 
   readonly filterVersion: number;
   /** The session's stored messages below this offset are older than this one. */
   readonly logEnd: Offset;
+  /** The number of deliveries that were added to the queue before this one. */
+  readonly place: number;
 }
 
 /** The memory of a `QueuedDelivery`, without its message. */
-const QUEUED_BYTES = 100;
+const QUEUED_BYTES = 108;
 
 /**
  * A point in the sequence of messages for one session. It has two parts, because the session has
@@ -86,9 +89,9 @@ export function fallBackOnMemory(session: Session): void {
  * - A message in memory with the RETAIN flag is sent only after all older messages in storage.
  */
 class LiveQueue implements DeliverySource, MessageSource, Borrower {
-  readonly #waiting = new Fifo<QueuedDelivery>();
-  /** The total number of deliveries that have left the queue so far. */
-  #taken = 0;
+  readonly #waiting = new ExpiringFifo<QueuedDelivery>();
+  /** The total number of deliveries that have been added to the queue so far. */
+  #added = 0;
   #bytes = 0;
   /**
    * The position at which this queue is paused while the retained messages for a SUBSCRIBE are
@@ -122,7 +125,12 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
   }
 
   get end(): QueuePoint {
-    return { queued: this.#taken + this.length, logEnd: this.#logEnd };
+    return { queued: this.#added, logEnd: this.#logEnd };
+  }
+
+  /** All deliveries before this place have left the queue. */
+  get #taken(): number {
+    return this.#waiting.peek()?.place ?? this.#added;
   }
 
   get #standsInForLog(): boolean {
@@ -188,6 +196,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     const qos = qosOf(this, message, grant);
     const loan = this.#loan ??= new Loan(context.bursts, this, session.outbox, ENTRY_BYTES);
     const charged = bytes + ENTRY_BYTES;
+    this.#dropExpired();
     const outbound = session.link!.buffered + this.#bytes + charged;
     if (qos === 0 && outbound > session.outbox.queueBytes / 2 && !loan.granted) {
       return shedAtOnce(session, message.topic, context);
@@ -195,7 +204,11 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     const filterVersion = right === "undecided" ? UNCHECKED : session.filterVersion;
     const atOnce = arrivesAtOnce(session, message, qos, this.length);
     memory.grew(QUEUED_BYTES);
-    this.#waiting.push({ message, bytes, atOnce, grant, qos, filterVersion, logEnd: this.#logEnd });
+    const logEnd = this.#logEnd;
+    this.#waiting.push(
+      { message, bytes, atOnce, grant, qos, filterVersion, logEnd, place: this.#added++ },
+      expiresAt(message, context.clock, atOnce),
+    );
     this.#charge(charged);
     if (this.length === 1) this.#moved();
     if (this.excess > 0) loan.added(message, bytes);
@@ -218,7 +231,20 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     this.session.outbox.borrowedBytes += bytes;
   }
 
+  /** Returns false if no message has expired. */
+  #dropExpired(): boolean {
+    if (!this.#waiting.mayExpire) return false;
+    const { length, context: { clock, counters } } = this;
+    const now = clock.monotonic();
+    for (let expired; (expired = this.#waiting.takeExpired(now)) !== undefined;) {
+      counters.deliveriesExpired++;
+      this.#left(expired);
+    }
+    return this.length < length;
+  }
+
   dropOldest(): void {
+    if (this.#dropExpired()) return;
     const { qos, message } = this.#take();
     if (qos === 0) return shedAtOnce(this.session, message.topic, this.context);
     shedForRoom(this.session, this.context);
@@ -232,11 +258,14 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
 
   #take(): QueuedDelivery {
     const waiting = this.#waiting.shift()!;
-    this.#taken++;
-    this.#charge(-(waiting.bytes + ENTRY_BYTES));
+    this.#left(waiting);
+    return waiting;
+  }
+
+  #left({ bytes }: QueuedDelivery): void {
+    this.#charge(-(bytes + ENTRY_BYTES));
     this.#loan!.taken();
     this.#moved();
-    return waiting;
   }
 
   pump(): void {

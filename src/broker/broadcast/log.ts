@@ -7,16 +7,18 @@ import {
   type Offset,
   ownedMessage,
   recordSize,
+  type StoredRecord,
 } from "../../storage/record.ts";
 import { isSharedPayload } from "../../storage/logs/shared_payload.ts";
 import { Tail } from "../tail.ts";
 import type { Context } from "../context.ts";
 import { isOnlyForNow } from "../session/delivery.ts";
+import { LogExpiries } from "./expiries.ts";
 import { type Owed, OWED_PLACE_BYTES } from "./owed.ts";
 import { SharedPayloads } from "./shared_payloads.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
-import { type EvictableQueue, Evictions } from "../drops/evictions.ts";
+import { type EvictableQueue, Evictions, PAUSE_MS } from "../drops/evictions.ts";
 
 const FULL_WARNING_MS = 10_000;
 
@@ -34,6 +36,9 @@ const BUSY_RELEASE_MS = 3_000;
  * delivered messages. Otherwise they could fill storage, and undelivered messages would be evicted.
  */
 const BUSY_RELEASE_BYTES = 64 * 1024;
+
+/** While queued messages can expire, the log looks at the room in storage each time it has grown by this much. */
+const ROOM_CHECK_BYTES = 16 * 1024;
 
 /** A persistent session or a shared subscription, for which messages are stored. */
 export interface Recipient {
@@ -63,6 +68,7 @@ export class BroadcastLog implements Flushable {
   readonly tail = new Tail();
   readonly payloads: SharedPayloads;
   readonly evictions: Evictions;
+  readonly expiries: LogExpiries;
   /** Stores the messages that were sent without a write, so that no newer one gets ahead of them. */
   beforeWrite: (() => void) | undefined;
   readonly #reported: Watermark;
@@ -72,15 +78,19 @@ export class BroadcastLog implements Flushable {
   #deletedAt = -Infinity;
   #bytesSinceDeletion = 0;
   #writes = 0;
+  #bytesSinceRoomCheck = 0;
+  /** The monotonic time before which the queues are not searched for expired messages again. */
+  #sweepFrom = -Infinity;
   #noRoom = { messages: 0, deliveries: 0, warnedAt: -Infinity };
 
   constructor(
     readonly store: AppendStore,
     readonly sessions: SessionStore,
     readonly context: Context,
-    queues: () => Iterable<EvictableQueue> = () => [],
+    private readonly queues: () => Iterable<EvictableQueue> = () => [],
   ) {
     this.evictions = new Evictions(context, queues);
+    this.expiries = new LogExpiries(context.clock);
     this.#reported = new Watermark(store.next());
     this.payloads = new SharedPayloads({
       store,
@@ -133,8 +143,33 @@ export class BroadcastLog implements Flushable {
     const owed = { offset, bytes };
     const onlyForNow = isOnlyForNow(message) ? ownedMessage(message) : undefined;
     this.#owers.set(offset, recipients.length);
+    this.expiries.add(offset, message);
     for (const recipient of recipients) recipient.owe(owed, onlyForNow);
     memory.grew(recipients.length * OWED_PLACE_BYTES);
+    if (this.expiries.isEmpty || (this.#bytesSinceRoomCheck += bytes) < ROOM_CHECK_BYTES) return;
+    this.#bytesSinceRoomCheck = 0;
+    if (this.context.bursts.room.isStorageTight) this.#sweepExpired();
+  }
+
+  /** Full storage evicts the oldest messages, expired or not. So the expired ones are deleted first. */
+  #sweepExpired(): void {
+    const now = this.context.clock.monotonic();
+    if (this.expiries.isEmpty || now < this.#sweepFrom) return;
+    this.#sweepFrom = now + PAUSE_MS.least;
+    // The provider may be in the middle of a write, where no other may begin.
+    queueMicrotask(() => {
+      let hasDropped = false;
+      for (const queue of this.queues()) {
+        if (queue.dropExpired()) hasDropped = true;
+        this.#sweepFrom += PAUSE_MS.forEachQueue;
+      }
+      if (hasDropped) void this.#delete();
+    });
+  }
+
+  /** Takes a message that was not found in the log. Returns true if it had expired by then. */
+  wentExpired(offset: Offset): boolean {
+    return this.expiries.isOver(offset) && !this.evictions.isLost(offset);
   }
 
   #committed(offset: Offset, message: BorrowedMessage, bytes = recordSize(message)): void {
@@ -173,8 +208,10 @@ export class BroadcastLog implements Flushable {
    * restart in between would hide the loss.
    */
   #evicted(offsets: readonly Offset[]): void {
-    this.evictions.add(offsets, (offset) => this.#owers.has(offset));
-    const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);
+    const isWanted = (offset: Offset) => this.#owers.has(offset) && !this.expiries.isOver(offset);
+    this.evictions.add(offsets, isWanted);
+    this.#sweepExpired();
+    const owed = offsets.filter(isWanted).map((offset) => this.#owers.get(offset)!);
     if (owed.length === 0) return;
     const deliveries = owed.reduce((sum, owers) => sum + owers);
     this.context.counters.deliveriesEvicted += deliveries;
@@ -198,8 +235,13 @@ export class BroadcastLog implements Flushable {
     );
   }
 
-  /** Called at startup. A message without recipients is deleted. */
-  restore(offset: Offset, owers: number): void {
+  /**
+   * Called at startup. A message without recipients is deleted.
+   * @param queue gives the message to its recipients, and returns their number
+   */
+  restore({ offset, message }: StoredRecord, queue: () => number): void {
+    this.expiries.add(offset, message);
+    const owers = queue();
     if (owers === 0) this.#release(offset);
     else this.#owers.set(offset, owers);
   }
@@ -216,6 +258,7 @@ export class BroadcastLog implements Flushable {
   }
 
   #release(offset: Offset): void {
+    this.expiries.forget(offset);
     this.#released.push(offset);
     if (this.#released.length % RELEASE_BATCH === 0) void this.#delete();
     else this.context.drain.add(this);

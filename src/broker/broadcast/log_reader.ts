@@ -3,7 +3,7 @@ import type { Context } from "../context.ts";
 import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { BroadcastLog, MemoryRecipient, Recipient } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
-import { charged, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
+import { charged, EXPIRED_KEPT_MS, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
 import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import { SessionSlot } from "../session/slot.ts";
@@ -124,6 +124,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
       (this.#atOnce ??= new Set()).add(owed.offset);
     }
     this.restore(owed);
+    if (this.excess > 0) this.dropExpired(EXPIRED_KEPT_MS);
     if (this.excess > 0) this.#useLoan().added(owed.offset, owed.bytes);
     if (session.link !== undefined) session.outbox.wait(this);
   }
@@ -162,7 +163,21 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     this.session.outbox.borrowedBytes += bytes;
   }
 
+  /** @param keptMs nothing is dropped unless some message has been expired for so long */
+  dropExpired(keptMs = 0): boolean {
+    const { clock, counters } = this.context;
+    if (!this.#owed.mayHaveExpired(clock, keptMs)) return false;
+    const { expiries } = this.broadcastLog;
+    const expired = this.#owed.takeExpired(clock.monotonic(), expiries, this.#atOnce);
+    counters.deliveriesExpired += expired.length;
+    for (const owed of expired) this.#release(this.#left(owed));
+    // The reader may have been parked at one of them.
+    if (expired.length > 0 && this.session.link !== undefined) this.session.outbox.wait(this);
+    return expired.length > 0;
+  }
+
   dropOldest(): void {
+    if (this.dropExpired()) return;
     shedForRoom(this.session, this.context);
     if (!this.broadcastLog.evictions.isReported(this.#owed.firstOffset!)) {
       this.context.subscriberLosses.ofSession(this.session, "queue_full");
@@ -192,7 +207,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   #take(list = this.#due): Owed {
-    const owed = list.shift();
+    return this.#left(list.shift());
+  }
+
+  #left(owed: Owed): Owed {
     this.#atOnce?.delete(owed.offset);
     if (this.#copies?.length === 0) this.#copies = undefined;
     this.session.outbox.charge(-charged(owed));
@@ -240,8 +258,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     const message = (this.#pages ??= this.#newPages()).at(offset);
     if (message === undefined) return false;
     if (message === "gone") {
-      this.lost();
-      if (this.broadcastLog.evictions.isUnreported(offset)) this.reportLoss();
+      this.#countGone(offset);
       this.#release(this.#take());
       return true;
     }
@@ -258,6 +275,14 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     const sent = verdict === "send" && send(this, session, outgoing, grant!, log);
     if (typeof sent !== "object") this.#release(owed);
     return true;
+  }
+
+  #countGone(offset: Offset): void {
+    if (this.broadcastLog.wentExpired(offset)) {
+      return void this.context.counters.deliveriesExpired++;
+    }
+    this.lost();
+    if (this.broadcastLog.evictions.isUnreported(offset)) this.reportLoss();
   }
 
   get kind(): "broadcast" {
@@ -296,6 +321,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   restore(owed: Owed): void {
     if (owed.offset >= this.#end) this.#end = owed.offset + 1;
     this.#owed.push(owed);
+    this.#owed.expires(this.broadcastLog.expiries.of(owed.offset, this.#atOnce));
     this.session.outbox.charge(charged(owed));
   }
 

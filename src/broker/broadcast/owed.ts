@@ -1,6 +1,14 @@
+import type { Clock } from "../../platform/time/clock.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { EvictedOffsets } from "../drops/evictions.ts";
-import { holdersOf, isBoundary, releasePiece, sharePiece } from "./shared_pieces.ts";
+import type { LogExpiries } from "./expiries.ts";
+import {
+  holdersOf,
+  isBoundary,
+  releasePiece,
+  sharePiece,
+  shareRemainder,
+} from "./shared_pieces.ts";
 
 /** A stored message that is queued for a recipient and not yet in flight. */
 export interface Owed {
@@ -18,6 +26,15 @@ export const OWED_PLACE_BYTES = 20;
 const NO_PIECES: number[][] = [];
 
 /**
+ * Below its limit a queue keeps its expired messages. Above it, they may hold borrowed room for so
+ * long, which bounds the searches for them while nothing has to be dropped.
+ */
+export const EXPIRED_KEPT_MS = 1_000;
+
+/** No message of a chunk expires before this time. The last chunk of a queue still grows, and has none. */
+const soonestOfPiece = new WeakMap<number[], number>();
+
+/**
  * A FIFO queue of the stored messages that one recipient still has to be sent, ordered by offset.
  *
  * One message may be queued for thousands of sessions, so all their queues grow at once. To keep
@@ -31,6 +48,8 @@ export class OwedList {
   #head = 0;
   #length = 0;
   #bytes = 0;
+  /** No message expires before this monotonic time. Undefined if none expires. */
+  #soonest: number | undefined;
 
   get length(): number {
     return this.#length;
@@ -99,6 +118,7 @@ export class OwedList {
       if (i > 0 && piece[first] > offset) continue;
       let at = piece.length;
       while (at > first && piece[at - 2] > offset) at -= 2;
+      soonestOfPiece.delete(piece);
       if (holdersOf(piece) === 1) piece.splice(at, 0, offset, bytes);
       else this.#pieces[i] = piece.toSpliced(at, 0, offset, bytes);
       releasePiece(piece);
@@ -107,6 +127,78 @@ export class OwedList {
       return;
     }
     this.push(owed);
+  }
+
+  /** Call it with the time of expiry of each message that is added. */
+  expires(at: number): void {
+    if (at < (this.#soonest ?? Infinity)) this.#soonest = at;
+  }
+
+  /** False if no message has been expired for `ms`. It reads the clock only if some message expires. */
+  mayHaveExpired(clock: Clock, ms: number): boolean {
+    return this.#soonest !== undefined && this.#soonest + ms <= clock.monotonic();
+  }
+
+  /**
+   * Takes out the messages that have expired by `now`, wherever they stand.
+   * @param atOnce as for `LogExpiries.of`
+   */
+  takeExpired(now: number, expiries: LogExpiries, atOnce?: ReadonlySet<Offset>): Owed[] {
+    const expired: Owed[] = [];
+    if ((this.#soonest ?? Infinity) > now) return expired;
+    while (this.#length > 0 && expiries.of(this.firstOffset!, atOnce) <= now) {
+      expired.push(this.shift());
+    }
+    const pieces = this.#pieces;
+    const remaining: number[][] = [];
+    this.#soonest = undefined;
+    for (let i = 0; i < pieces.length; i++) {
+      const piece = pieces[i];
+      const from = i === 0 ? this.#head : 0;
+      const isLast = i === pieces.length - 1;
+      const soonest = isLast ? -Infinity : soonestOf(piece, expiries);
+      if (soonest > now) {
+        this.expires(soonest);
+        remaining.push(piece);
+        continue;
+      }
+      const kept = this.#sift(piece, from, now, (offset) => expiries.of(offset, atOnce), expired);
+      if (kept.length === piece.length - from) {
+        remaining.push(piece);
+        continue;
+      }
+      if (i === 0) this.#head = 0;
+      if (kept.length > 0) remaining.push(isLast ? kept : shareRemainder(piece, kept));
+      // The last chunk grows in place, so no other queue may hold it.
+      else if (isLast) remaining.push(ownCopy(remaining.pop()!));
+      releasePiece(piece);
+    }
+    if (this.#length > 0) this.#pieces = remaining;
+    return expired;
+  }
+
+  /** Moves the expired messages of a chunk to `expired`, and returns a chunk of the others. */
+  #sift(
+    piece: readonly number[],
+    from: number,
+    now: number,
+    expiresAt: (offset: Offset) => number,
+    expired: Owed[],
+  ): number[] {
+    const kept: number[] = [];
+    for (let at = from; at < piece.length; at += 2) {
+      const time = expiresAt(piece[at]);
+      if (time > now) {
+        this.expires(time);
+        kept.push(piece[at], piece[at + 1]);
+        continue;
+      }
+      const owed = { offset: piece[at], bytes: piece[at + 1] };
+      expired.push(owed);
+      this.#length--;
+      this.#bytes -= charged(owed);
+    }
+    return kept;
   }
 
   /** Yields the offsets in order. The list must not change meanwhile. */
@@ -148,6 +240,20 @@ export class OwedList {
     }
     return values;
   }
+}
+
+function soonestOf(piece: number[], expiries: LogExpiries): number {
+  let soonest = soonestOfPiece.get(piece);
+  if (soonest !== undefined) return soonest;
+  soonest = Infinity;
+  for (let at = 0; at < piece.length; at += 2) soonest = Math.min(soonest, expiries.of(piece[at]));
+  soonestOfPiece.set(piece, soonest);
+  return soonest;
+}
+
+function ownCopy(piece: number[]): number[] {
+  releasePiece(piece);
+  return [...piece];
 }
 
 export function charged(owed: Owed): number {

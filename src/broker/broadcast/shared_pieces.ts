@@ -24,12 +24,28 @@ export function isBoundary(piece: readonly number[], next: Offset): boolean {
 /** Returns the chunk to hold in place of `piece`, which has ended before the offset `next`. */
 export function sharePiece(piece: number[], next: Offset): number[] {
   if (next !== candidatesBefore) [candidates, candidatesBefore] = [[], next];
-  const equal = candidates.find((each) =>
-    each.length === piece.length && each.every((number, at) => number === piece[at])
-  );
+  const equal = candidates.find((each) => areEqual(each, piece));
   if (equal !== undefined) holders.set(equal, holdersOf(equal) + 1);
   else if (candidates.length < MOST_CANDIDATES) candidates.push(piece);
   return equal ?? piece;
+}
+
+/** What the last queue that took messages out of a chunk has kept of it. */
+const remainders = new WeakMap<number[], number[]>();
+
+/** Returns the chunk to hold for `kept`, which is what remains of `piece`. Equal queues stay shared. */
+export function shareRemainder(piece: number[], kept: number[]): number[] {
+  const known = remainders.get(piece);
+  if (known === undefined || !areEqual(known, kept)) {
+    if (holdersOf(piece) > 1) remainders.set(piece, kept);
+    return kept;
+  }
+  holders.set(known, holdersOf(known) + 1);
+  return known;
+}
+
+function areEqual(a: readonly number[], b: readonly number[]): boolean {
+  return a.length === b.length && a.every((number, at) => number === b[at]);
 }
 
 export function releasePiece(piece: number[]): void {

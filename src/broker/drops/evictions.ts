@@ -3,7 +3,7 @@ import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 
 /** A search visits every queue, and full storage can evict with every publish. */
-const PAUSE_MS = { least: 100, forEachQueue: 0.05 };
+export const PAUSE_MS = { least: 100, forEachQueue: 0.05 };
 
 export interface EvictedOffsets {
   readonly all: ReadonlySet<Offset>;
@@ -15,6 +15,8 @@ export interface EvictedOffsets {
 export interface EvictableQueue {
   /** Reports those of the messages that it has queued as lost. */
   evicted(offsets: EvictedOffsets): void;
+  /** Returns false if no message has expired. */
+  dropExpired(): boolean;
 }
 
 /**
@@ -32,7 +34,7 @@ export class Evictions {
     private readonly queues: () => Iterable<EvictableQueue>,
   ) {}
 
-  /** @param isQueued false for a message that nobody waits for, or that is on its way to the queues */
+  /** @param isQueued false for a message that nobody waits for, that has expired, or that is on its way to the queues */
   add(offsets: readonly Offset[], isQueued: (offset: Offset) => boolean): void {
     for (const offset of offsets) {
       this.#highest = Math.max(this.#highest, offset);
@@ -43,6 +45,11 @@ export class Evictions {
 
   isReported(offset: Offset): boolean {
     return this.#reported.has(offset);
+  }
+
+  /** True if the message was evicted before it expired, whether or not that has been reported yet. */
+  isLost(offset: Offset): boolean {
+    return this.isReported(offset) || this.#unreported.has(offset);
   }
 
   /** Takes a message that was not found in the log. Damage has its own alert. */

@@ -204,7 +204,7 @@ export class Restoration {
         const record = isPayloadPart(stored.message)
           ? await broadcastLog.payloads.restore(stored)
           : stored;
-        if (record !== undefined) broadcastLog.restore(record.offset, this.#owers(record));
+        if (record !== undefined) broadcastLog.restore(record, () => this.#owers(record));
       }
       this.#limitGarbage();
     }

@@ -115,6 +115,10 @@ export class RoomBudget {
     });
   }
 
+  get isStorageTight(): boolean {
+    return this.#storage?.isTight === true;
+  }
+
   /** Calls `end` before storage comes to evict messages. Undefined cancels that. */
   whenStorageIsTight(borrower: RoomBorrower, end: (() => void) | undefined): void {
     if (end === undefined) this.#untilTight.delete(borrower);

@@ -59,7 +59,10 @@ export interface Borrower {
   readonly oldestIsExpendable?: boolean;
   /** Moves the limit by `bytes` of borrowed room, which are negative when it is returned. */
   raiseLimit(bytes: number): void;
-  /** Must call `Loan.taken`, which returns the freed memory to the shared pool. */
+  /**
+   * Drops all expired deliveries instead, if there are any. It must call `Loan.taken`, which returns the
+   * freed memory to the shared pool.
+   */
   dropOldest(): void;
 }
 

@@ -37,7 +37,8 @@ export function remainingExpiry(message: BorrowedMessage, now: Nanoseconds): num
  * How long the broker's own work, such as commits and a QoS 2 exchange, may delay a message that must
  * be delivered at once.
  */
-const AT_ONCE = 5n * NANOSECONDS_PER_SECOND;
+export const AT_ONCE_MS = 5_000;
+const AT_ONCE = BigInt(AT_ONCE_MS) * NANOSECONDS_PER_MS;
 
 /**
  * True if the message was published with a Message Expiry Interval of 0. It then reaches only those
@@ -55,6 +56,18 @@ export function isOnlyForNow({ properties, headers }: BorrowedMessage): boolean 
 export function isExpired(message: BorrowedMessage, now: Nanoseconds, atOnce = false): boolean {
   if (atOnce && isOnlyForNow(message)) return ageOf(message.timestamp, now) >= AT_ONCE;
   return message.properties.messageExpiry !== undefined && remainingExpiry(message, now) === 0;
+}
+
+/**
+ * Returns the monotonic time from which `isExpired` holds, or Infinity. A queue remembers it, so that
+ * it can find its expired messages without reading them.
+ */
+export function expiresAt(message: BorrowedMessage, clock: Clock, atOnce = false): number {
+  const { timestamp, properties: { messageExpiry: interval } } = message;
+  if (interval === undefined || timestamp === 0n && interval > 0) return Infinity;
+  const lifeMs = atOnce && isOnlyForNow(message) ? AT_ONCE_MS : 1_000 * interval;
+  const ageMs = timestamp === 0n ? 0 : toMilliseconds(ageOf(timestamp, clock.wall()));
+  return clock.monotonic() + lifeMs - ageMs;
 }
 
 /**

@@ -7,7 +7,7 @@ import type { Flushable } from "../drain.ts";
 import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
-import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
+import { EXPIRED_KEPT_MS, type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { type BacklogOrigin, type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { LogRows } from "../session/log_rows.ts";
@@ -25,6 +25,7 @@ export interface BacklogOwner extends BurstReader, MessageSource {
    */
   carrier(): string | undefined;
   pump(): void;
+  pumpSoon(): void;
   overflowed(): void;
 }
 
@@ -107,7 +108,7 @@ export class Backlog implements Flushable, Borrower {
 
   owe(owed: Owed): void {
     this.#owed.push(owed);
-    this.#added(owed);
+    this.#added(this.#owed, owed);
   }
 
   /**
@@ -115,9 +116,10 @@ export class Backlog implements Flushable, Borrower {
    * @param returned whether storage lists the message as requeued
    */
   restore(owed: Owed, since: number, returned: boolean): void {
-    (returned ? this.#returned : this.#owed).push(owed);
+    const list = returned ? this.#returned : this.#owed;
+    list.push(owed);
     if (returned) this.#rows.add(owed.offset);
-    this.#note(owed.offset, since);
+    this.#note(list, owed.offset, since);
   }
 
   /** Called at startup, when the queue is complete. */
@@ -131,7 +133,7 @@ export class Backlog implements Flushable, Borrower {
     if (this.#assigned.delete(offset)) this.#touch();
     this.#returned.insert({ offset, bytes });
     this.#rows.add(offset);
-    this.#added({ offset, bytes });
+    this.#added(this.#returned, { offset, bytes });
   }
 
   /**
@@ -143,7 +145,8 @@ export class Backlog implements Flushable, Borrower {
     this.#touch();
   }
 
-  #note(offset: Offset, since: number): void {
+  #note(list: OwedList, offset: Offset, since: number): void {
+    list.expires(this.broadcastLog.expiries.of(offset, this.atOnce));
     this.context.counters.sharesHeld++;
     if (this.expiresAfterMs !== undefined) {
       this.#since.set(offset, since);
@@ -151,8 +154,9 @@ export class Backlog implements Flushable, Borrower {
     }
   }
 
-  #added({ offset, bytes }: Owed): void {
-    this.#note(offset, this.context.clock.monotonic());
+  #added(list: OwedList, { offset, bytes }: Owed): void {
+    this.#note(list, offset, this.context.clock.monotonic());
+    if (this.excess > 0) this.dropExpired(EXPIRED_KEPT_MS);
     if (this.excess > 0) this.#loan.added(offset, bytes);
   }
 
@@ -168,7 +172,23 @@ export class Backlog implements Flushable, Borrower {
     this.#borrowed += bytes;
   }
 
+  /** @param keptMs nothing is dropped unless some message has been expired for so long */
+  dropExpired(keptMs = 0): boolean {
+    const { length, context: { clock }, broadcastLog: { expiries } } = this;
+    for (const list of [this.#returned, this.#owed]) {
+      if (!list.mayHaveExpired(clock, keptMs)) continue;
+      for (const owed of list.takeExpired(clock.monotonic(), expiries, this.atOnce)) {
+        this.#drop("expired", this.#left(owed));
+      }
+    }
+    if (this.length === length) return false;
+    // The group may have waited for a member that can take one of them.
+    this.owner.pumpSoon();
+    return true;
+  }
+
   dropOldest(): void {
+    if (this.dropExpired()) return;
     if (!this.broadcastLog.evictions.isReported(this.#first!.offset)) {
       this.context.subscriberLosses.ofShare(this.owner, "queue_full");
     }
@@ -191,6 +211,10 @@ export class Backlog implements Flushable, Borrower {
       if (owed === undefined) return undefined;
       const message = this.#pages.at(owed.offset);
       if (message === undefined) return undefined;
+      if (message === "gone" && this.broadcastLog.wentExpired(owed.offset)) {
+        this.#drop("expired");
+        continue;
+      }
       if (message === "gone") {
         if (this.broadcastLog.evictions.isUnreported(owed.offset)) {
           this.context.subscriberLosses.ofShare(this.owner, "storage_full");
@@ -222,7 +246,10 @@ export class Backlog implements Flushable, Borrower {
   }
 
   #shift(): Owed {
-    const owed = this.#returned.length > 0 ? this.#returned.shift() : this.#owed.shift();
+    return this.#left(this.#returned.length > 0 ? this.#returned.shift() : this.#owed.shift());
+  }
+
+  #left(owed: Owed): Owed {
     this.#since.delete(owed.offset);
     this.atOnce.delete(owed.offset);
     this.#loan.taken();
@@ -239,8 +266,7 @@ export class Backlog implements Flushable, Borrower {
     this.#drop("not_authorized");
   }
 
-  #drop(cause: ShareDropCause): void {
-    const { offset } = this.#shift();
+  #drop(cause: ShareDropCause, { offset } = this.#shift()): void {
     this.context.counters.sharesDropped.add(cause);
     this.#forgetRow(offset);
     this.broadcastLog.settle(offset);
@@ -309,7 +335,7 @@ export class Backlog implements Flushable, Borrower {
     if (owed === undefined) return;
     this.#lent.delete(offset);
     this.#returned.insert(owed);
-    this.#added(owed);
+    this.#added(this.#returned, owed);
     this.#touch();
   }
 

@@ -1,7 +1,8 @@
-import { Fifo } from "../../platform/collections/fifo.ts";
+import { ExpiringFifo } from "../../platform/collections/expiring_fifo.ts";
 import type { Message } from "../../storage/record.ts";
 import { type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { Context } from "../context.ts";
+import { expiresAt } from "../session/delivery.ts";
 import { ENTRY_BYTES } from "../session/window.ts";
 import type { Outgoing } from "../session/outgoing.ts";
 
@@ -10,7 +11,7 @@ const OUTGOING_BYTES = 150;
 
 /** A group's in-memory queue, for the messages that need no storage, such as those at QoS 0. */
 export class LiveBacklog implements Borrower {
-  readonly #waiting = new Fifo<Outgoing>();
+  readonly #waiting = new ExpiringFifo<Outgoing>();
   #bytes = 0;
   readonly #loan: Loan;
   #borrowed = 0;
@@ -47,13 +48,18 @@ export class LiveBacklog implements Borrower {
   }
 
   add(offered: Outgoing): void {
-    this.#waiting.push(offered);
+    this.#dropExpired();
+    this.#waiting.push(offered, this.#expiresAt(offered));
     this.#charge(offered);
   }
 
   giveBack(returned: readonly Outgoing[]): void {
-    this.#waiting.unshift(returned);
+    this.#waiting.unshift(returned, (offered) => this.#expiresAt(offered));
     for (const offered of returned) this.#charge(offered);
+  }
+
+  #expiresAt({ message, atOnce }: Outgoing): number {
+    return expiresAt(message, this.context.clock, atOnce);
   }
 
   #charge({ message, bytes }: Outgoing): void {
@@ -62,8 +68,23 @@ export class LiveBacklog implements Borrower {
   }
 
   shift(): void {
-    this.#bytes -= this.#waiting.shift()!.bytes + ENTRY_BYTES;
+    this.#left(this.#waiting.shift()!);
+  }
+
+  #left({ bytes }: Outgoing): void {
+    this.#bytes -= bytes + ENTRY_BYTES;
     this.#loan.taken();
+  }
+
+  /** Returns false if no message has expired. */
+  #dropExpired(): boolean {
+    if (!this.#waiting.mayExpire) return false;
+    const { length } = this;
+    const now = this.context.clock.monotonic();
+    for (let expired; (expired = this.#waiting.takeExpired(now)) !== undefined;) {
+      this.#left(expired);
+    }
+    return this.length < length;
   }
 
   get isStored(): boolean {
@@ -83,6 +104,7 @@ export class LiveBacklog implements Borrower {
   }
 
   dropOldest(): void {
+    if (this.#dropExpired()) return;
     const oldest = this.first!;
     const placed = this.group.lastChance(oldest);
     this.shift();

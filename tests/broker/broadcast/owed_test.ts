@@ -1,6 +1,14 @@
 import assert from "node:assert/strict";
-import { charged, type Owed, OwedList } from "../../../src/broker/broadcast/owed.ts";
+import { LogExpiries } from "../../../src/broker/broadcast/expiries.ts";
+import {
+  charged,
+  type Owed,
+  OWED_PLACE_BYTES,
+  OwedList,
+} from "../../../src/broker/broadcast/owed.ts";
+import { newMessage } from "../../../src/storage/record.ts";
 import { Random } from "../../support/random.ts";
+import { ManualTime } from "../rig.ts";
 
 const BYTES = 10;
 
@@ -73,4 +81,38 @@ Deno.test("equal lists share their memory wherever they began, and still change 
   for (const list of lists.slice(1)) while (list.length > 0) list.shift();
   assert.deepEqual([...first.offsets()], offsets);
   assert.equal(first.measure(), alone);
+});
+
+Deno.test("lists that share their pieces each give up exactly their expired messages, and go on sharing", () => {
+  const random = new Random(9);
+  for (let round = 0; round < 20; round++) {
+    const time = new ManualTime();
+    const expiries = new LogExpiries(time);
+    const all = Array.from({ length: 4 }, () => ({ list: new OwedList(), model: [] as number[] }));
+    const dropExpired = (each: typeof all[0]) => {
+      const taken = each.list.takeExpired(time.monotonic(), expiries).map(({ offset }) => offset);
+      assert.deepEqual(taken, each.model.filter((offset) => expiries.isOver(offset)));
+      each.model = each.model.filter((offset) => !expiries.isOver(offset));
+      assert.deepEqual([...each.list.offsets()], each.model);
+      assert.equal(each.list.bytes, each.model.length * charged({ offset: 1, bytes: BYTES }));
+    };
+    for (let offset = 1; offset <= 2_000; offset++) {
+      // Some stretches expire as a whole.
+      const expires = offset % 500 > 300 || random.chance(round / 20);
+      const properties = expires ? { messageExpiry: random.between(1, 6) } : {};
+      expiries.add(offset, newMessage({ topic: "a", timestamp: time.wall(), properties }));
+      for (const { list, model } of all) {
+        list.push({ offset, bytes: BYTES });
+        list.expires(expiries.of(offset));
+        model.push(offset);
+      }
+      if (random.chance(0.1)) assert.equal(all[0].list.shift().offset, all[0].model.shift());
+      if (random.chance(0.01)) dropExpired(all[0]);
+      if (!random.chance(0.01)) continue;
+      time.passAtOnce(random.between(1, 4_000));
+      all.slice(1).forEach(dropExpired);
+    }
+    const { list } = all[1];
+    if (list.length > 500) assert.ok(list.measure() < 0.7 * OWED_PLACE_BYTES * list.length);
+  }
 });
