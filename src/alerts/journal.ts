@@ -1,4 +1,5 @@
 import type { Context } from "../broker/context.ts";
+import type { ReaderLossNote } from "../broker/drops/passed_readers.ts";
 import type { SubscriberLossNote } from "../broker/drops/tally.ts";
 import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
@@ -48,6 +49,7 @@ export interface StoredAlerts {
 
 type AlertNote =
   | SubscriberLossNote
+  | ReaderLossNote
   | readonly string[]
   | WrittenNote<
     NoteOf<typeof ALERT_DEVICE | typeof ALERT_SIGNATURE | typeof ALERT_TIME | typeof ALERT_PROBE>

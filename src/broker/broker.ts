@@ -33,6 +33,7 @@ import type { EvictableQueue } from "./drops/evictions.ts";
 import type { Publisher } from "./publishing/publish.ts";
 import type { ReasonCode } from "./refusals/reason.ts";
 import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
+import { storedReaders } from "./drops/reader_survey.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
 import { Sessions } from "./lifecycle/sessions.ts";
@@ -321,6 +322,7 @@ export class Broker {
     );
     await restoration.load();
     this.context.subscriberLosses.restored(this.sessions.values(), this.shares.values());
+    this.context.readerLosses.restored(storedReaders(this.#deps.appendChannels));
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
     await this.sessions.positions.placeInTailChannels();
     await this.#storeFilters();

@@ -5,6 +5,7 @@ import type { Log } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Counters } from "./diagnostics/counters.ts";
 import type { AckDrain } from "./drain.ts";
+import type { ReaderLosses } from "./drops/reader_losses.ts";
 import type { SubscriberLosses } from "./drops/subscriber_losses.ts";
 import type { Bursts } from "./bursts.ts";
 
@@ -16,6 +17,7 @@ export interface Context {
   readonly limits: Limits;
   readonly counters: Counters;
   readonly subscriberLosses: SubscriberLosses;
+  readonly readerLosses: ReaderLosses;
   readonly refusesControlCharacters?: boolean;
   /** MQTT 5 clients get no DISCONNECT at a stop, because some never reconnect after one. */
   readonly stopsSilently?: boolean;

@@ -1,3 +1,4 @@
+import { surveyReaders } from "../broker/drops/reader_survey.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { memory } from "../platform/memory/account.ts";
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
@@ -22,7 +23,7 @@ const UNTRIED_MS = 60_000;
 
 /**
  * The broker's problems, for the page, the metric and `alerts.broker`. It is read every few seconds,
- * so it never waits, uses no storage and visits no sessions.
+ * so it never waits, uses no storage and visits only the sessions that retention has passed.
  */
 export class ProblemList {
   readonly disks: Disks;
@@ -51,7 +52,7 @@ export class ProblemList {
       ...ofMemory(),
       ...this.ofServices(),
       ...this.#ofMissingRules(now),
-      ...ofReaders(this.broker),
+      ...this.broker.context.readerLosses.problems(surveyReaders(this.broker)),
       ...this.broker.context.subscriberLosses.problems(),
       ...ofUnstoredSessions(this.broker),
       ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
@@ -170,15 +171,6 @@ function* ofMemory(): Iterable<Problem> {
   const cause = largest === undefined ? "" : `. The largest use is: ${largest}`;
   const text = `Memory is near its limit, so ${effect}${cause}`;
   yield { ...(state === "slowing" ? warning : critical)("memory", "", text), alert: {} };
-}
-
-function* ofReaders({ channels }: OperationsCore): Iterable<Problem> {
-  for (const channel of channels) {
-    if (channel.kind !== "append") continue;
-    if ((channel.slowestReader()?.[1] ?? Infinity) >= channel.store.floor()) continue;
-    const text = `Retention of ${channel.name} is deleting records that a reader has not read`;
-    yield critical("reader_passed", channel.name, text);
-  }
 }
 
 function* ofUnstoredSessions({ sessions: { unstored: { size } } }: OperationsCore) {

@@ -34,6 +34,8 @@ interface ProblemBase extends ProblemName {
     readonly isOutage?: boolean;
     /** With `atOnce`, each new text is a message. This replaces both texts if they change too often. */
     readonly text?: string;
+    /** Is to that `text` what the problem's `namingText` is to its own. */
+    readonly namingText?: string;
   };
   /** A more exact kind for a gateway's report, from which the centre takes its words. */
   readonly reportedAs?: string;

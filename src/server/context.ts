@@ -4,6 +4,7 @@ import type { Context } from "../broker/context.ts";
 import { Counters } from "../broker/diagnostics/counters.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { AckDrain } from "../broker/drain.ts";
+import { ReaderLosses } from "../broker/drops/reader_losses.ts";
 import { SubscriberLosses } from "../broker/drops/subscriber_losses.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { systemClock } from "../platform/time/clock.ts";
@@ -55,6 +56,7 @@ export function coreContext({ limits, session, mqtt }: Configuration, outside: O
     limits,
     counters,
     subscriberLosses: new SubscriberLosses(clock),
+    readerLosses: new ReaderLosses(clock),
     refusesControlCharacters: mqtt.controlCharacters === "refuse",
     stopsSilently: !mqtt.announceStop,
     withholdsAnswers: mqtt.waitForStorage,

@@ -1,13 +1,12 @@
 /** Which dropped messages raise `subscriber_loss`, what it says, and how often. */
 import assert from "node:assert/strict";
 import { SubscriberLosses } from "../../src/broker/drops/subscriber_losses.ts";
-import { cheapHash } from "../auth/cheap_hash.ts";
 import { ManualTime } from "../broker/rig.ts";
-import { ask, basic } from "../support/http.ts";
-import { DAY, HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
+import { DAY, HOUR, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { DOCUMENTED } from "./drop_reasons.ts";
+import { LossSite } from "./loss_site.ts";
 
 const SMALL_QUEUES = {
   limits: "max_message_size: 32KiB\nsession_queue_bytes: 64KiB\nburst_bytes: 0",
@@ -18,92 +17,14 @@ const SMALL_STORAGE = {
 };
 const SHARE = "$share/desk/a";
 
-class Site extends InProcessServer {
-  #phone: WireClient;
-  readonly #heard = new Set<string>();
-
-  static async open(options = SMALL_QUEUES): Promise<Site> {
-    const site = new Site({ alerts: "broker: true", ...options });
-    const viewer = `viewer:${cheapHash("secret")}:/v1/operations/overview\n`;
-    Deno.writeTextFileSync(`${site.place.directory}/operators`, viewer, { append: true });
-    await site.start();
-    return site;
+class Site extends LossSite {
+  static open(options = SMALL_QUEUES): Promise<Site> {
+    return new Site("subscriber_loss/process", options).opened();
   }
 
-  override async start(): Promise<void> {
-    await super.start();
-    this.#phone = await this.subscriber("phone", "$SYS/alerts/broker/subscriber_loss/process", {
-      sessionExpiry: 0,
-    }, 0);
-  }
-
-  override stop(): Promise<void> {
-    this.#phone.close();
-    return super.stop();
-  }
-
-  connect(clientId: string, more = {}): Promise<WireClient> {
-    const properties = { sessionExpiry: 604_800, ...more };
-    return WireClient.connected(this.port, { clientId, cleanStart: false, properties });
-  }
-
-  async subscriber(clientId: string, filter: string, properties = {}, qos = 1) {
-    const client = await this.connect(clientId, properties);
-    await client.subscribe({ packetId: 1, subscriptions: [{ filter, qos }] });
-    while ((await client.next()).type !== "suback");
-    return client;
-  }
-
-  /** Subscribes, and leaves without an acknowledgement. */
-  async visit(clientId: string, filter: string, properties = {}): Promise<void> {
-    (await this.subscriber(clientId, filter, properties)).close();
-    await until("the absence", () => this.broker.sessions.get(clientId).link === undefined);
-  }
-
-  async send(topic: string, count: number, more = {}): Promise<void> {
-    for (; count > 0; count -= 5) {
-      await this.publish(...Array(Math.min(5, count)).fill([topic, "x".repeat(10_000), more]));
-    }
-  }
-
-  /** Lets time pass, and returns the new messages of the alert: its figures, or "resolved". */
-  async alerts(afterMs = 20 * SECOND): Promise<string[]> {
-    for (const ms of [afterMs, 4 * SECOND, 4 * SECOND]) {
-      await this.time.leap(ms);
-      await this.written();
-    }
-    const before = this.#heard.size;
-    await this.#phone.pingreq();
-    for (let packet; (packet = await this.#phone.next()).type === "publish";) {
-      this.#heard.add(new TextDecoder().decode(packet.payload));
-    }
-    return [...this.#heard].slice(before).map((text) => JSON.parse(text))
-      .map(({ state, value }) => state === "firing" ? value.split("So far: ")[1] : state);
-  }
-
-  /** Storage commits in order, so this waits for the writes that have begun. */
-  written(): Promise<void> {
-    return new Promise((settled) =>
-      this.broker.providers.get("store").submit({ rows: [], bytes: 0, settled })
-    );
-  }
-
-  /** Starts again with what the database holds now, as after a kill. */
-  async crash(downtimeMs: number): Promise<void> {
-    const { database } = this.place;
-    await this.written();
-    this.sql(`VACUUM INTO '${database}.copy'`);
-    await this.stop();
-    Deno.renameSync(`${database}.copy`, database);
-    this.time.passAtOnce(downtimeMs);
-    await this.start();
-  }
-
-  async counted(reason: string): Promise<number> {
-    const where = { hostname: "127.0.0.1", port: this.operationsPort };
-    const { body } = await ask(where, "/metrics", basic("operator", "secret"));
-    const series = reason.replace(/ (\w+)/, '{cause="$1"}');
-    return Number(body.split(`\n${series} `)[1].split("\n")[0]);
+  /** Returns only the figures of each message. */
+  override async alerts(afterMs?: number): Promise<string[]> {
+    return (await super.alerts(afterMs)).map((text) => text.split("So far: ").at(-1));
   }
 }
 
@@ -236,6 +157,28 @@ Deno.test("the page names an evicted client within the operator's scopes, and it
   await until("the gaps", () => counters.sessionDeliveriesDropped.get("storage_full") === 3);
   assert.deepEqual(await site.alerts(), []);
   assert.deepEqual(subscriberLosses.note.causes, { storage_full: counters.deliveriesEvicted });
+});
+
+Deno.test("the alert names three subscribers, safely and briefly, and the page hides them from a viewer", async () => {
+  await using site = await Site.open();
+  for (const id of ["first", "\u202e".repeat(80), "x".repeat(250), "<b>%$&"]) {
+    await site.visit(id, "a");
+  }
+  await site.send("a", 7);
+  await site.alerts();
+  const { value } = site.lastAlert;
+  assert.match(
+    value,
+    /They were for "<b>%\$&", "x{120}\.{3}", "(\\u202e){20}\.{3}" and others\. So far/,
+  );
+  for (const _ of ["before a restart", "after it"]) {
+    assert.match((await site.request("overview/status")).body, /"alerts":.*They were for/);
+    const { body } = await site.request("overview/status", "GET", "viewer");
+    assert.match(body, /"alerts":.*Subscribers have lost/);
+    assert.doesNotMatch(body, /They were for/);
+    await site.restart();
+    assert.deepEqual(await site.alerts(), []);
+  }
 });
 
 Deno.test("a message in flight is lost if its client returns with a smaller Maximum Packet Size", async () => {

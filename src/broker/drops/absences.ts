@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 /** Their note must fit into the reserve of full storage. The others are told again after a restart. */
 const MOST_STORED = 2_000;
 
-/** The sessions and shared subscriptions that are away, and whose losses have raised the alert. */
+/** The subscribers or readers that are away, and whose losses have raised an alert. */
 export class ToldAbsences {
   readonly #digestOfName = new Map<string, string>();
   /** The digests of the last run, until the sessions are restored. */
@@ -18,6 +18,14 @@ export class ToldAbsences {
   get digests(): string[] {
     const all = new Set([...this.#stored ?? [], ...this.#digestOfName.values().take(MOST_STORED)]);
     return [...all].slice(0, MOST_STORED);
+  }
+
+  names(): Iterable<string> {
+    return this.#digestOfName.keys();
+  }
+
+  has(name: string): boolean {
+    return this.#digestOfName.has(name);
   }
 
   /** Returns false if this absence was told before. */
@@ -57,6 +65,6 @@ export class ToldAbsences {
 }
 
 /** A client id can be long, and the note must stay small. */
-function digestOf(name: string): string {
+export function digestOf(name: string): string {
   return createHash("sha256").update(name).digest("base64url").slice(0, 8);
 }

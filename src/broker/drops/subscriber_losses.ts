@@ -6,6 +6,7 @@
 import { type Problem, warning } from "../../platform/problem.ts";
 import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import { ToldAbsences } from "./absences.ts";
+import { theyWereFor } from "./names.ts";
 import { DropTally, type SubscriberLossCause, type SubscriberLossNote } from "./tally.ts";
 
 export const SUBSCRIBER_LOSS = "subscriber_loss";
@@ -100,12 +101,16 @@ export class SubscriberLosses {
     const tally = this.#tally;
     if (tally === undefined) return;
     if (tally.announce(now)) this.changed?.(SAVE_WITHIN_MS.news);
-    const says = (words: string) => `Subscribers have lost acknowledged messages. So far: ${words}`;
+    const { announced, announcedNames: names } = tally;
+    const says = (words: string, whom = "") =>
+      `Subscribers have lost acknowledged messages. ${whom}So far: ${words}`;
+    // A note of 0.8.0 has no names for its announcement, which must not be repeated.
+    const namingText = says(announced, names.length > 0 ? `${theyWereFor(names)}. ` : "");
     yield {
       ...warning(SUBSCRIBER_LOSS, "", says(tally.words)),
       reportedAs: "dropped",
-      namingText: `${says(tally.words)}. They were for ${tally.names}`,
-      ...tally.announced !== "" && { alert: { atOnce: true, text: says(tally.announced) } },
+      namingText: `${says(tally.words)}. ${tally.names}`,
+      ...announced !== "" && { alert: { atOnce: true, text: says(announced), namingText } },
     };
   }
 }

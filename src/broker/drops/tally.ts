@@ -3,16 +3,17 @@ import { some } from "../../platform/text/some.ts";
 import { quoted } from "../../platform/text/visible.ts";
 import type { SUBSCRIBER_LOSSES } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
+import { NAMED_IN_ALERT, theyWereFor } from "./names.ts";
 
-const LASTS_MS = 3_600_000;
+export const LASTS_MS = 3_600_000;
 /** A kill may have come before the alert, so even an old loss lasts this long after a start. */
-const AFTER_START_MS = 60_000;
+export const AFTER_START_MS = 60_000;
 
 /** An announcement waits for a pause of the losses, so that it has the whole number of a burst. */
 const GATHER_MS = { pause: 3_000, longest: 15_000 };
 
 /** The least time between two announcements grows, so that a whole fleet causes only a few. */
-const GAP_MS = { first: 5_000, factor: 4, longest: 3_300_000, forNewcomer: 300_000 };
+export const GAP_MS = { first: 5_000, factor: 4, longest: 3_300_000, forNewcomer: 300_000 };
 
 const GROWTH = 10;
 const MOST_NAMED = 10;
@@ -31,6 +32,8 @@ export type SubscriberLossNote = NoteOf<typeof SUBSCRIBER_LOSSES>;
 export class DropTally {
   /** The `words` of the last announcement, or empty before the first. */
   announced = "";
+  /** The names in the last announcement, and one more if there were others. */
+  announcedNames: string[] = [];
   #announcedTotal = 0;
   #announcedAt = -Infinity;
   #causes: Record<string, number> = {};
@@ -46,6 +49,7 @@ export class DropTally {
   static of(note: SubscriberLossNote, now: number, wallMs: number): DropTally {
     const tally = new DropTally();
     tally.announced = note.announced;
+    tally.announcedNames = note.announcedNames ?? [];
     tally.#causes = note.causes;
     tally.#total = tally.#announcedTotal = Object.values(note.causes).reduce((a, b) => a + b, 0);
     tally.#names = note.names;
@@ -57,6 +61,7 @@ export class DropTally {
   note(now: number, wallMs: number): SubscriberLossNote {
     return {
       announced: this.announced,
+      announcedNames: this.announcedNames,
       causes: { ...this.#causes },
       names: this.#names,
       isDue: this.isDue,
@@ -116,8 +121,7 @@ export class DropTally {
   }
 
   get names(): string {
-    const others = this.#names.length > MOST_NAMED ? " and others" : "";
-    return this.#names.slice(0, MOST_NAMED).join(", ") + others;
+    return theyWereFor(this.#names, MOST_NAMED);
   }
 
   /** Makes an announcement if it is time for one, and then returns true. */
@@ -129,6 +133,7 @@ export class DropTally {
     this.#gapMs = GAP_MS.factor * this.#gapMs || GAP_MS.first;
     this.#due = undefined;
     this.announced = this.words;
+    this.announcedNames = this.#names.slice(0, NAMED_IN_ALERT + 1);
     this.#announcedTotal = this.#total;
     this.#announcedAt = now;
     return true;

@@ -136,7 +136,9 @@ class ChannelRestoration {
       }
       abandon(row);
       if (channel.kind === "append" && row.offset < channel.store.floor()) {
-        channel.passed(groupReader(row.group), "group", row.offset, row.offset + 1);
+        const reader = groupReader(row.group);
+        channel.passed(reader, "group", row.offset, row.offset + 1);
+        this.context.readerLosses.passed({ channel: channel.name, reader, isAway: true });
       } else if (channel.kind === "append" && this.#isLost(row.offset)) {
         channel.passedGap(groupReader(row.group), "group", row.offset, row.offset + 1);
       }

@@ -103,6 +103,19 @@ export class SessionPositions {
     return passed;
   }
 
+  /**
+   * Takes a session whose stored position is below the channel's floor. Returns true if it is going to
+   * miss records, or to lose its session for that.
+   */
+  hasGap(session: Session, channel: AppendChannel): boolean {
+    if (!this.deps.joins.reaches(session, channel)) return false;
+    const consumer = channel.consumer(session);
+    if (consumer === undefined) return true;
+    const stays = session.link !== undefined || session.lifetime.bridge ||
+      this.context.resumeAtFloor;
+    return stays ? gapStart(consumer) !== undefined : consumer.position < channel.store.floor();
+  }
+
   /** Returns the names of the channels in which a session that is resumed will miss records. */
   gaps(session: Session): string[] {
     return this.#passedAndKept(session)
@@ -123,6 +136,7 @@ export class SessionPositions {
       if (position === undefined) continue;
       const floor = channel.store.floor();
       channel.passed(session, "session", position, floor, "retention", told.includes(channel.name));
+      consumer.reportLoss(floor);
       this.context.log.warn(
         "retention passed a stored position; the session resumes at the floor",
         {

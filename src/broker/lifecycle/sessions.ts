@@ -501,7 +501,9 @@ export class Sessions {
     if (passed !== undefined) {
       session.lifetime.inherited = this.positions.kept(old, passed);
       for (const channel of passed) {
-        channel.passed(old, "session", channel.consumer(old)!.position, channel.store.floor());
+        const consumer = channel.consumer(old)!;
+        channel.passed(old, "session", consumer.position, channel.store.floor());
+        consumer.reportLoss(channel.store.floor(), false);
       }
     }
     const ended = old.ended

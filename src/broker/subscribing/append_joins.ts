@@ -86,6 +86,8 @@ export class AppendJoins {
       if (known !== undefined && skipsAll) consumer.seek(channel.store.next());
       this.#suggestReplay(consumer, channel, known === undefined, filters);
       this.#unused.delete(consumer);
+      // A session is owed nothing from the time in which it had no subscription.
+      if (consumer.paused) consumer.cursor.owedFrom = channel.end;
       consumer.cursor.settleFilters(filtersOf(filters));
       consumer.unpause();
     }

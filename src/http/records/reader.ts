@@ -45,6 +45,8 @@ export class RecordReader {
   /** The lowest offset that has been neither taken nor skipped. */
   #at: Offset;
   #atFloor: boolean;
+  /** The records below it are history that the caller has asked for, and their deletion is no alert. */
+  readonly #owedFrom: Offset;
   /** The newest cursor that is known. Skipped records may have left it behind. */
   #known: RecordCursor | undefined;
   readonly #log: AppendCursor;
@@ -66,6 +68,7 @@ export class RecordReader {
   ) {
     this.#at = start.offset;
     this.#atFloor = start.atFloor;
+    this.#owedFrom = start.cursor === undefined ? channel.store.next() : start.offset;
     this.#known = start.cursor;
     this.#hidden = start.cursor ? hiddenFrom(start.cursor, channel.purged) : channel.purged;
     const { store, tail } = channel;
@@ -248,6 +251,13 @@ export class RecordReader {
     const { channel, rights: { caller } } = this;
     // The caller is told of its loss, as a session that reconnects is.
     channel.passed(caller.name, "session", position, floor);
+    if (floor > this.#owedFrom && this.end > this.#owedFrom) {
+      this.context.readerLosses.passed({
+        channel: channel.name,
+        reader: caller.name,
+        isAway: false,
+      });
+    }
     this.context.log.warn("retention removed records an HTTP reader had not been sent", {
       channel: channel.name,
       client: caller.name,

@@ -110,14 +110,29 @@ export const SUBSCRIBER_LOSSES = noteKind({
     announced: text,
     isDue: flag,
     endsAt: integer,
-  }),
+  }, { announcedNames: listOf(text) }),
   effect: "an alert about the lost messages of subscribers ends early",
 });
 
-/** The digests of the names of the absent subscribers whose losses have raised that alert. */
+/**
+ * The newest readers of each channel that have lately lost records to retention. `endsAt` is the Unix
+ * time in ms at which a reader's part of the alert ends, and `id` is a digest of reader and channel.
+ */
+export const READER_LOSSES = noteKind({
+  store: ALERT_NOTES,
+  topics: /^losses\/readers$/,
+  shape: listOf(fields({
+    channel: text,
+    announced: listOf(text),
+    readers: listOf(fields({ id: text, name: text, endsAt: integer, wasConnected: flag })),
+  })),
+  effect: "an alert about the lost records of readers ends early",
+});
+
+/** The digests of the absent subscribers, or of the passed readers, whose losses have raised their alert. */
 export const TOLD_ABSENCES = noteKind({
   store: ALERT_NOTES,
-  topics: /^losses\/absent$/,
+  topics: /^losses\/(absent|passed)$/,
   shape: listOf(text),
   effect: "an absent subscriber that loses messages raises its alert again",
 });

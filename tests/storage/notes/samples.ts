@@ -203,6 +203,11 @@ export const SAMPLES: readonly Sample[] = [
     isDue: true,
     endsAt: MS,
   }),
+  samples(broker.READER_LOSSES, "losses/readers", [{
+    channel: "log",
+    announced: ['"billing"'],
+    readers: [{ id: "c2FndWlu", name: '"billing"', endsAt: MS, wasConnected: true }],
+  }]),
   samples(broker.TOLD_ABSENCES, "losses/absent", ["c2FndWlu"]),
   samples(broker.PHONE_TOPIC, "phone", "saguin-0123456789abcdef0123"),
   samples(broker.METRIC_HISTORY, "history/c2F", {

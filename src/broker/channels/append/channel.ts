@@ -330,6 +330,7 @@ export class AppendChannel {
     if (known !== undefined) return known;
     const start = fromNow ? { offset: this.store.next() } : stored ?? this.positionAt(this.start);
     const consumer = this.#add(session, start, stored ?? { offset: 0 });
+    consumer.cursor.owedFrom = this.#end;
     if (fromNow) consumer.touch();
     return consumer;
   }

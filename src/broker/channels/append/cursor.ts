@@ -33,6 +33,14 @@ export function isTrimmed({ store, isBuffer }: ReadChannel, offset: Offset): boo
 }
 
 /**
+ * Returns the offset from which a reader that seeks is owed the records. It has had those that it goes
+ * back to. One that retention has passed begins like a new reader.
+ */
+export function owedAfterSeek({ store, end }: ReadChannel, owedFrom: Offset, next: Offset): Offset {
+  return next < store.floor() ? end : Math.max(owedFrom, next);
+}
+
+/**
  * Reads the records of an append channel in order. Only records that match the given topic filters
  * are loaded. The cursor does not track acknowledgements and stores nothing.
  *

@@ -7,7 +7,7 @@ import type { Session, SubscriptionGrant } from "../../session/session.ts";
 import type { WindowEntry } from "../../session/window.ts";
 import { Acknowledged, type ReaderPosition, type ReaderProgress } from "./acknowledged.ts";
 import { AddedFilters } from "./added_filters.ts";
-import { AppendCursor, type ReadChannel, type ReadSection } from "./cursor.ts";
+import { AppendCursor, owedAfterSeek, type ReadChannel, type ReadSection } from "./cursor.ts";
 import type { OpenDeliveries } from "./open_deliveries.ts";
 
 export interface FilteredChannel extends ReadChannel {
@@ -31,6 +31,8 @@ interface CursorOwner {
  * sends nor stores anything.
  */
 export class SessionCursor {
+  /** The records below it are history that the reader has asked for, and their deletion is no alert. */
+  owedFrom: Offset = 0;
   readonly #cursor: AppendCursor;
   #following = false;
   #filters: readonly string[] | undefined;
@@ -91,6 +93,7 @@ export class SessionCursor {
 
   seek(offset: Offset): void {
     const position = this.owner.channel.positionAt(offset, this.progress.position);
+    this.owedFrom = owedAfterSeek(this.owner.channel, this.owedFrom, this.next);
     this.#acknowledged = new Acknowledged(position);
     this.#cameFrom = 0;
     this.#added?.sought(position.offset);
@@ -225,6 +228,7 @@ export class SessionCursor {
     const { acknowledged, next } = this.#backAt(offset);
     this.#acknowledged = acknowledged;
     this.#cameFrom = Math.max(this.#cameFrom, this.next);
+    this.owedFrom = Math.max(this.owedFrom, this.next);
     this.moveTo(next);
   }
 

@@ -2,6 +2,7 @@ import { StorageClosed } from "../../../storage/contract.ts";
 import type { ShareConfiguration } from "../../../config/configuration.ts";
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
+import { subtract } from "../../../storage/logs/offset_ranges.ts";
 import { groupReader } from "../../../storage/sessions/readers.ts";
 import {
   type BorrowedMessage,
@@ -23,7 +24,7 @@ import {
   withDone,
 } from "../append/acknowledged.ts";
 import type { AppendChannel } from "../append/channel.ts";
-import { AppendCursor } from "../append/cursor.ts";
+import { AppendCursor, owedAfterSeek } from "../append/cursor.ts";
 import { GroupExpiry } from "./expiry.ts";
 import { GroupHandovers, type RestoredHandover } from "./handovers.ts";
 import { type GroupLane, Lanes, type OpenRecord } from "./lanes.ts";
@@ -93,6 +94,10 @@ export interface Lag {
 export class GroupReader implements Feed, MessageSource, PositionedReader {
   readonly kind = "group";
   readonly position: StoredPosition;
+  /** The records below it are history that the group has asked for, and their deletion is no alert. */
+  owedFrom: Offset = 0;
+  /** True from a time without a connected member until the group reads on behind any gap. */
+  #wasAway = true;
   readonly #cursor: AppendCursor;
   readonly #removed: RemovedRecords;
   /** The records that are read and not yet acknowledged, in ascending order of offsets. */
@@ -203,6 +208,14 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     return { open: this.#open.size, from: this.#next, done: this.#acknowledged.ahead };
   }
 
+  /** True if retention has deleted a record that the group has yet to send. */
+  get hasGap(): boolean {
+    const floor = this.channel.store.floor();
+    return this.#next < floor &&
+        subtract([[this.#next, floor]], this.#acknowledged.ahead).length > 0 ||
+      this.#lanes.firsts().some(({ record }) => record.offset < floor);
+  }
+
   get progress(): ReaderProgress {
     const sent = Iterator.from(this.#open.values()).filter(({ entry }) => entry !== undefined);
     return {
@@ -282,9 +295,16 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     await this.position.storeIfBelow(below);
   }
 
+  get #names() {
+    return { channel: this.channel.name, reader: groupReader(this.group.name) };
+  }
+
   #passed(position: Offset, floor: Offset): void {
     this.#attempts.passed(floor);
     this.channel.passed(groupReader(this.group.name), "group", position, floor);
+    if (floor > this.owedFrom) {
+      this.context.readerLosses.passed({ ...this.#names, isAway: !this.group.connected });
+    }
     this.context.log.warn("retention removed records a group had not been sent", {
       channel: this.channel.name,
       group: this.group.name,
@@ -327,9 +347,16 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   prepare(): boolean {
     if (this.#seeks > 0) return false;
     this.#lanes.unblock();
-    if (this.group.connected) return true;
-    this.#rest();
-    return false;
+    if (!this.group.connected) {
+      this.#wasAway = true;
+      this.#rest();
+      return false;
+    }
+    if (this.#wasAway && !this.hasGap) {
+      this.#wasAway = false;
+      this.context.readerLosses.absenceEnded(this.#names);
+    }
+    return true;
   }
 
   step(): boolean {
@@ -585,6 +612,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     let sessions: Set<Session> | undefined;
     await this.position.seek({ offset }, () => {
       const position = this.channel.positionAt(offset, this.#currentPosition());
+      this.owedFrom = owedAfterSeek(this.channel, this.owedFrom, this.#next);
       this.#seeks++;
       sessions = this.#handovers?.seek(offset) ?? new Set();
       this.#heldAt = 0;
