@@ -5,6 +5,7 @@ import type { AmqpVerb } from "../auth/acl/file/document.ts";
 import { Implicit } from "../auth/acl/implicit_rights.ts";
 import { limitsTopics } from "../auth/rights.ts";
 import type { Routes } from "../broker/routes.ts";
+import { QUEUE_FORM } from "../topics/queue_filter.ts";
 import type { HostDefinitions } from "./definitions/host_definitions.ts";
 import { DottedLevels } from "./crossing/dotted_levels.ts";
 import { filterOf, isTopic, topicOf } from "./crossing/names.ts";
@@ -328,9 +329,11 @@ export class AmqpPermissions {
     if (!this.objects.jobQueues.has(name)) {
       return this.to(user, "read", "queue", name) ?? this.#toTakeOverBindings(user, name, !purges);
     }
-    if (this.rulesOf(user)?.mayConsume(name) ?? true) {
+    const rules = this.rulesOf(user);
+    if (rules === undefined || rules.mayConsume(name)) {
       return this.byStored(user, "read", "queue", name);
     }
+    if (!purges) this.access.refusedFilter(rules, QUEUE_FORM + name);
     return refuse(
       Reply.AccessRefused,
       `user '${userOf(user)}' may not take jobs of queue channel '${name}'`,
@@ -384,9 +387,11 @@ export class AmqpPermissions {
       return this.toUnbind(binding) ?? this.to(user, "read", "exchange", name);
     }
     const filter = filterOf(routingKey);
-    if (this.#login(user)?.subscriber?.maySubscribe(filter) ?? true) {
+    const rules = this.#login(user)?.subscriber;
+    if (rules === undefined || rules.maySubscribe(filter)) {
       return this.toUnbind(binding) ?? this.byStored(user, "read", "exchange", name);
     }
+    this.access.refusedFilter(rules, filter);
     return refuse(
       Reply.AccessRefused,
       `access to topic '${routingKey}' in ${
@@ -405,6 +410,10 @@ export class AmqpPermissions {
     const rules = this.#login(boundBy)?.subscriber;
     if (rules === undefined) return true;
     const channel = this.routes.holder(topic)?.name;
-    return rules.mayRead(topic, channel) || channel !== undefined && rules.mayConsume(channel);
+    if (rules.mayRead(topic, channel) || channel !== undefined && rules.mayConsume(channel)) {
+      return true;
+    }
+    this.access.refusedRead(rules, topic, channel);
+    return false;
   }
 }

@@ -125,6 +125,8 @@ export class Broker {
     for (const channel of configuration.channels) this.channelSettings.set(channel.name, channel);
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
+    access.onMissingRule = (missing) =>
+      context.counters.missingRules.refused(missing, context.clock.monotonic());
     const sessionStore = this.#sessionProvider.sessions();
     this.#broadcastLog = new BroadcastLog(
       this.#sessionProvider.append(BROADCAST_LOG),

@@ -58,7 +58,7 @@ function nameRefusal({ routes }: HttpCore, topic: string): Refusal | undefined {
 
 /** A caller may read the value if an MQTT client could subscribe to the topic and receive it. */
 async function readRefusal(
-  { routes }: HttpCore,
+  { routes, access }: HttpCore,
   caller: HttpCaller,
   topic: string,
 ): Promise<Refusal | undefined> {
@@ -72,6 +72,7 @@ async function readRefusal(
   const { rules } = caller;
   const code = Reason.NotAuthorized;
   if (!rules.maySubscribe(topic) || !rules.mayRead(topic, channel?.name)) {
+    access.refusedRead(rules, topic, channel?.name);
     return { code, reason: "no grant to read this topic" };
   }
   // A new subscriber of such a channel gets none of its old records.

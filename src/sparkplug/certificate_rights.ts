@@ -84,6 +84,7 @@ function overlay(rules: ClientRules, own: ReadRules): ClientRules {
     mayRead: own.mayRead,
     mayPublish: rules.mayPublish.bind(rules),
     missingRule: rules.missingRule?.bind(rules),
+    missingRulesOfFilter: rules.missingRulesOfFilter?.bind(rules),
     mayPublishKey: rules.mayPublishKey.bind(rules),
     deniesKey: rules.deniesKey.bind(rules),
     deniesReading: rules.deniesReading.bind(rules),

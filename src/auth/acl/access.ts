@@ -9,6 +9,7 @@ import {
   type ClientRules,
   EverythingAllowed,
   GrantedRules,
+  type MissingChannelRule,
 } from "./client_rules.ts";
 import { ImplicitLimits } from "./implicit_rights.ts";
 import type { AclContext } from "./file/read.ts";
@@ -30,6 +31,8 @@ export class AccessControl {
   withQuestions: ((file: ClientRules, user: string, clientId: string) => ClientRules) | undefined;
   /** Adds the rights to Sparkplug certificates while there are such. Call `refresh` after a change. */
   withCertificates: ((rules: ClientRules) => ClientRules) | undefined;
+  /** Is told when a reader is refused only for lack of a `channel` rule. The broker sets it. */
+  onMissingRule: ((missing: MissingChannelRule) => void) | undefined;
   readonly #onReplaced: ((user?: string) => void)[] = [];
 
   /** `acl` is undefined without an `acl_file`. A client that has logged in may then do anything. */
@@ -47,6 +50,17 @@ export class AccessControl {
     this.#channels = channelsByName(aclContext.channels);
     this.#acl = acl;
     this.#open = everythingAllowed(aclContext);
+  }
+
+  /** Call it when `rules` keep a message from a reader. `channel` is undefined for an ordinary topic. */
+  refusedRead(rules: ClientRules, topic: string, channel: string | undefined): void {
+    const missing = channel === undefined ? undefined : rules.missingRule?.(topic, channel, "read");
+    if (missing !== undefined) this.onMissingRule?.(missing);
+  }
+
+  /** Call it when `rules` refuse a subscription, or what stands for one. */
+  refusedFilter(rules: ClientRules, filter: string): void {
+    for (const missing of rules.missingRulesOfFilter?.(filter) ?? []) this.onMissingRule?.(missing);
   }
 
   /** Returns the name of a refused client as logs and lists may show it. A token is a secret. */

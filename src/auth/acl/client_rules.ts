@@ -9,16 +9,19 @@ import type { PublishRates } from "../publish_rates.ts";
 import type { AskedRights } from "./asked_rights.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./file/document.ts";
 import { channelRulesFor } from "./file/taken_topics.ts";
-import type { Grants, WithheldRule } from "./grants.ts";
+import type { AllowingRule, Grants, WithheldRule } from "./grants.ts";
 import { splitAtDots, type WholeLevels } from "./key_patterns.ts";
 import { QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
 
+export type TopicVerb = "read" | "write";
+
 /** The `channel` rule that would give a role back what a channel has taken from a `topic` rule. */
 export interface MissingChannelRule {
   readonly channel: string;
   readonly role: string;
+  readonly refused: TopicVerb;
   /** The filter of the `topic` rule, still with `%u` and `%c`. */
   readonly filter: string;
   /** Returns the rule in YAML, which is too slow for every refusal. */
@@ -31,8 +34,10 @@ export interface ClientRules {
   readonly asked?: AskedRights;
   /** In a `latest` channel, an `empty` payload deletes the value and needs `delete`. */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
-  /** Explains a refused publish, if a `topic` rule allows it and the client has no rule for `channel`. */
-  missingRule?(topic: string, channel: string): MissingChannelRule | undefined;
+  /** Explains a refused publish or read, if a `topic` rule allows it and the client has no rule for `channel`. */
+  missingRule?(topic: string, channel: string, verb: TopicVerb): MissingChannelRule | undefined;
+  /** Explains a filter that `maySubscribe` refuses in the same way, for each channel that it reaches. */
+  missingRulesOfFilter?(filter: string): MissingChannelRule[];
   /**
    * Whether the client may publish with the AMQP routing key of `topic`. This check is needed
    * because different topics can share a key: `a.b/c` and `a/b/c` both become `a.b.c`.
@@ -159,22 +164,47 @@ export class GrantedRules implements ClientRules {
     return this.grants.includes(deletes ? "delete" : "write", topic, channel);
   }
 
-  missingRule(topic: string, channel: string): MissingChannelRule | undefined {
-    const { grants, holders } = this;
+  missingRule(topic: string, channel: string, verb: TopicVerb): MissingChannelRule | undefined {
+    const { grants } = this;
     const found = this.channels.get(channel);
-    // No rule lets a client write dead letters.
-    if (found === undefined || found.type === "append" && found.deadLetterOf !== undefined) {
-      return undefined;
-    }
-    const rule = grants?.hasRuleFor(found) ? undefined : grants?.topicRuleToWrite(topic);
+    if (grants === undefined || found === undefined || grants.hasRuleFor(found)) return undefined;
+    // No rule lets a client write dead letters, or get jobs by their topic.
+    const isBarred = verb === "write"
+      ? found.type === "append" && found.deadLetterOf !== undefined || grants.deniesWriting(topic)
+      : found.type === "queue" || grants.deniesReading(topic);
+    return isBarred ? undefined : this.#missing(channel, verb, grants.topicRuleFor(verb, topic));
+  }
+
+  missingRulesOfFilter(filter: string): MissingChannelRule[] {
+    const { grants } = this;
+    if (grants === undefined) return [];
+    if (filter.startsWith(QUEUE_FORM)) return this.#missingOfQueue(grants, queueNameIn(filter));
+    const rule = grants.deniesPartOf(filter) ? undefined : grants.topicRuleFor("read", filter);
+    if (rule === undefined) return [];
+    return [...new Set(this.holders.holding(filter).map(({ value }) => value))]
+      .filter((channel) => channel.type !== "queue" && !grants.hasRuleFor(channel))
+      .flatMap(({ name }) => this.#missing(name, "read", rule) ?? []);
+  }
+
+  /** A job goes to any free worker, so one `topic` rule must allow reading all of the queue. */
+  #missingOfQueue(grants: Grants, name: string): MissingChannelRule[] {
+    const queue = this.channels.get(name);
+    if (queue?.type !== "queue" || grants.hasRuleFor(queue)) return [];
+    const rule = grants.topicRuleFor("read", queue.filters[0]);
+    const isAllowed = rule !== undefined &&
+      queue.filters.every((own) => covers(rule.filter, own) && !grants.deniesPartOf(own));
+    return isAllowed ? [this.#missing(name, "read", rule)!] : [];
+  }
+
+  #missing(
+    channel: string,
+    refused: TopicVerb,
+    rule: AllowingRule | undefined,
+  ): MissingChannelRule | undefined {
     if (rule === undefined) return undefined;
     const { role, filter, verbs } = rule;
-    return {
-      channel,
-      role,
-      filter,
-      text: () => channelRulesFor(filter, verbs, holders).get(channel)!,
-    };
+    const text = () => channelRulesFor(filter, verbs, this.holders).get(channel)!;
+    return { channel, role, refused, filter, text };
   }
 
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {

@@ -88,6 +88,13 @@ export interface WithheldRule {
   readonly rule: Rule;
 }
 
+/** One filter of a `topic` rule, still with `%u` and `%c`, and what its role may do there. */
+export interface AllowingRule {
+  readonly role: string;
+  readonly filter: string;
+  readonly verbs: readonly Verb[];
+}
+
 /** The rules of one client, combined from all its roles. */
 export class Grants {
   readonly withheld: WithheldRule[] = [];
@@ -135,19 +142,20 @@ export class Grants {
     return false;
   }
 
-  /** Returns a `topic` rule that would allow writing `topic` if no channel had it. */
-  topicRuleToWrite(
-    topic: string,
-  ): { role: string; filter: string; verbs: readonly Verb[] } | undefined {
-    if (this.deniesWriting(topic)) return undefined;
+  /**
+   * Returns a `topic` rule that would allow `verb` on a topic, or on all of a filter, if there were no
+   * channels. It does not look at deny rules.
+   */
+  topicRuleFor(verb: Verb, wanted: string): AllowingRule | undefined {
     for (const role of this.roles) {
-      const filter = role.permitted("write", undefined)?.filterMatching(topic);
+      const filter = role.permitted(verb, undefined)?.filterCovering(wanted);
       if (filter === undefined) continue;
-      const reads = role.permitted("read", undefined)?.covers(filter);
-      return { role: role.name, filter, verbs: reads ? ["read", "write"] : ["write"] };
+      const verbs = (["read", "write"] as const)
+        .filter((each) => role.permitted(each, undefined)?.covers(filter));
+      return { role: role.name, filter, verbs };
     }
     const grant = this.#own.find(({ rule, filter }) =>
-      isAbout(rule, "write", undefined) && matches(filter, topic)
+      isAbout(rule, verb, undefined) && covers(filter, wanted)
     );
     if (grant === undefined) return undefined;
     const { rule } = grant;

@@ -3,7 +3,7 @@ import type { LoginRights, LoginTopicRule } from "../../storage/contract.ts";
 import { covers, intersects, matches } from "../../topics/filter.ts";
 import { QUEUE_FORM, queueNameIn } from "../../topics/queue_filter.ts";
 import type { PublishRates } from "../publish_rates.ts";
-import type { ChannelsByName, ClientRules, MissingChannelRule } from "./client_rules.ts";
+import type { ChannelsByName, ClientRules, MissingChannelRule, TopicVerb } from "./client_rules.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./file/document.ts";
 import type { WithheldRule } from "./grants.ts";
 import { EVERY_LEVEL, matchesKey, type WholeLevels } from "./key_patterns.ts";
@@ -58,9 +58,21 @@ export class LoginRules implements ClientRules {
     );
   }
 
-  missingRule(topic: string, channel: string): MissingChannelRule | undefined {
-    const isUpToFile = this.#passesOn && this.#writeRule(topic) === undefined;
-    return isUpToFile ? this.other.missingRule?.(topic, channel) : undefined;
+  missingRule(topic: string, channel: string, verb: TopicVerb): MissingChannelRule | undefined {
+    const rule = verb === "write"
+      ? this.#writeRule(topic)
+      : this.#readRule((filter) => matches(filter, topic));
+    const isUpToFile = this.#passesOn && rule === undefined;
+    return isUpToFile ? this.other.missingRule?.(topic, channel, verb) : undefined;
+  }
+
+  missingRulesOfFilter(filter: string): MissingChannelRule[] {
+    const queue = filter.startsWith(QUEUE_FORM)
+      ? this.channels.get(queueNameIn(filter))
+      : undefined;
+    const isUpToFile = this.#passesOn && this.#subscribeRule(filter) === undefined &&
+      !queue?.filters.some((own) => this.#subscribeRule(own)?.deny);
+    return isUpToFile ? this.other.missingRulesOfFilter?.(filter) ?? [] : [];
   }
 
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {

@@ -57,8 +57,9 @@ export class PermittedTopics {
     return found;
   }
 
-  filterMatching(topic: string): string | undefined {
-    return this.#near(topic).find((filter) => matches(filter, topic));
+  /** `wanted` is a topic or a filter. */
+  filterCovering(wanted: string): string | undefined {
+    return this.#near(wanted).find((filter) => covers(filter, wanted));
   }
 
   #compare(topic: string): boolean {

@@ -4,7 +4,7 @@ import type {
   TopicQuestion,
   WaitingReader,
 } from "../acl/asked_rights.ts";
-import type { ClientRules, MissingChannelRule } from "../acl/client_rules.ts";
+import type { ClientRules, MissingChannelRule, TopicVerb } from "../acl/client_rules.ts";
 import type { Feature, Verb } from "../acl/file/document.ts";
 import type { WholeLevels } from "../acl/key_patterns.ts";
 import { sharedInner } from "../../topics/filter.ts";
@@ -159,8 +159,12 @@ export class AskedRules implements ClientRules, AskedRights {
     return this.#may("write", topic, channel, empty);
   }
 
-  missingRule(topic: string, channel: string): MissingChannelRule | undefined {
-    return this.file.missingRule?.(topic, channel);
+  missingRule(topic: string, channel: string, verb: TopicVerb): MissingChannelRule | undefined {
+    return this.file.missingRule?.(topic, channel, verb);
+  }
+
+  missingRulesOfFilter(filter: string): MissingChannelRule[] {
+    return this.file.missingRulesOfFilter?.(filter) ?? [];
   }
 
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {

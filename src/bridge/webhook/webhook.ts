@@ -82,7 +82,9 @@ export class Webhook extends BridgeBase {
       // A consumer of a channel, too, waits at a record unless the ACL narrows wide filters.
       deps.rightTo = (topic, clientId) => {
         if (isWithdrawnCertificate(context, { topic, clientId })) return "skip";
-        if (access.rules.mayRead(topic, broker.routes.holder(topic)?.name)) return "send";
+        const channel = broker.routes.holder(topic)?.name;
+        if (access.rules.mayRead(topic, channel)) return "send";
+        broker.access.refusedRead(access.rules, topic, channel);
         return access.rules.narrows || broker.routes.isCertificate(topic) ? "skip" : "wait";
       };
     }

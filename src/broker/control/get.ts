@@ -31,6 +31,7 @@ export async function get(
   if ("code" in channel) return channel;
   const { session } = request;
   if (!deps.verbs(session, channel).includes("read") || !session.mayRead(key, channel.name)) {
+    session.access?.refusedRead(key, channel.name);
     return notAllowed("read", channel.name);
   }
   const correlation = correlationData(request) ?? utf8(key);

@@ -189,7 +189,7 @@ export class Publisher implements Pipeline {
   reportMissingRule(topic: string, rules: ClientRules): void {
     const { counters, clock } = this.context;
     const channel = this.destinations.routes.holder(topic);
-    const missing = channel && rules.missingRule?.(topic, channel.name);
+    const missing = channel && rules.missingRule?.(topic, channel.name, "write");
     if (missing) counters.missingRules.refused(missing, clock.monotonic());
   }
 

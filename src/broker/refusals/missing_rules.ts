@@ -1,4 +1,4 @@
-import type { MissingChannelRule } from "../../auth/acl/client_rules.ts";
+import type { MissingChannelRule, TopicVerb } from "../../auth/acl/client_rules.ts";
 import { type Doubt, doubt, type ProblemWarning, warning } from "../../platform/problem.ts";
 
 const KIND = "missing_channel_rule";
@@ -10,20 +10,26 @@ const MOST_RULES = 3;
 
 interface ChannelRefusals {
   lastAt: number;
+  /** What was refused since the problem began. It only grows, since each new text is a message. */
+  readonly verbs: Set<TopicVerb>;
   /** By role and filter. */
   readonly rules: Map<string, { readonly advice: string; lastAt: number }>;
 }
 
 /**
- * Remembers the channels that have refused a publish only because they took its topic from a `topic`
- * rule. All times are monotonic.
+ * Remembers the channels that have refused a publish or a reader only because they took its topic from
+ * a `topic` rule. All times are monotonic.
  */
 export class MissingRules {
   readonly #channels = new Map<string, ChannelRefusals>();
 
-  refused({ channel, role, filter, text }: MissingChannelRule, now: number): void {
-    const refusals = this.#channels.getOrInsert(channel, { lastAt: now, rules: new Map() });
+  refused({ channel, role, refused, filter, text }: MissingChannelRule, now: number): void {
+    let refusals = this.#channels.get(channel);
+    if (refusals === undefined || now - refusals.lastAt >= SHOWN_MS) {
+      this.#channels.set(channel, refusals = { lastAt: now, verbs: new Set(), rules: new Map() });
+    }
     refusals.lastAt = now;
+    refusals.verbs.add(refused);
     const { rules } = refusals;
     for (const [key, { lastAt }] of rules) if (now - lastAt >= SHOWN_MS) rules.delete(key);
     const key = `${role}\0${filter}`;
@@ -35,9 +41,11 @@ export class MissingRules {
   }
 
   *problems(now: number): Iterable<ProblemWarning> {
-    for (const [channel, { lastAt, rules }] of this.#channels) {
+    for (const [channel, { lastAt, verbs, rules }] of this.#channels) {
       if (now - lastAt >= SHOWN_MS) continue;
-      const cause = `Channel ${channel} has refused publishes in the last hour, ` +
+      const what = [verbs.has("write") && "publishes", verbs.has("read") && "readers"];
+      const cause =
+        `Channel ${channel} has refused ${what.filter(Boolean).join(" and ")} in the last hour, ` +
         "because a topic rule of the ACL file does not grant a channel's topics";
       const needed = Array.from(rules.values(), ({ advice }) => advice).join(" and ");
       const more = rules.size < MOST_RULES ? "" : ". saguin --check-config prints any others";

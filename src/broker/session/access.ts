@@ -51,6 +51,22 @@ export class SessionAccess {
     return rules.asked?.undecided(topic, channel) || rules.mayRead(topic, channel);
   }
 
+  /** Call it when a message is kept from the session. It raises a problem if only a `channel` rule is missing. */
+  refusedRead(topic: string, channel = this.channelOf(topic)): void {
+    this.control.refusedRead(this.rules, topic, channel);
+  }
+
+  /** Like `refusedRead`, for a subscription. */
+  refusedFilter(filter: string): void {
+    this.control.refusedFilter(this.rules, filter);
+  }
+
+  /** Takes a topic that the session may not read. */
+  lacksChannelRule(topic: string): boolean {
+    const channel = this.channelOf(topic);
+    return channel !== undefined && this.rules.missingRule?.(topic, channel, "read") !== undefined;
+  }
+
   channelOf(topic: string): string | undefined {
     return this.routes.holder(topic)?.name;
   }

@@ -24,6 +24,9 @@ export interface TopicGrants {
   readonly own: SubscriptionGrant | undefined;
 }
 
+/** A subscription matches, and only a missing `channel` rule keeps the topic from it. */
+const FOR_LACK_OF_A_RULE: TopicGrants = { others: undefined, own: undefined };
+
 /** Deliveries without identifiers share this array, so that `===` can compare their lists. */
 const NO_IDENTIFIERS: readonly number[] = [];
 
@@ -138,7 +141,12 @@ export class SessionFilters {
    * sessions.
    */
   grants(topic: string, offline: boolean): TopicGrants {
-    if (offline) return this.#computeGrants(topic);
+    const grants = offline ? this.#computeGrants(topic) : this.#cachedGrants(topic);
+    if (grants === FOR_LACK_OF_A_RULE) this.session.access!.refusedRead(topic);
+    return grants;
+  }
+
+  #cachedGrants(topic: string): TopicGrants {
     const known = this.#grants ??= new Map();
     let grants = known.get(topic);
     if (grants === undefined) {
@@ -149,7 +157,11 @@ export class SessionFilters {
   }
 
   #computeGrants(topic: string): TopicGrants {
-    const matching = this.#narrowedAway(topic) ? [] : this.matching(topic);
+    const isAway = this.#narrowedAway(topic);
+    if (isAway && this.session.access!.lacksChannelRule(topic) && this.matching(topic).length > 0) {
+      return FOR_LACK_OF_A_RULE;
+    }
+    const matching = isAway ? [] : this.matching(topic);
     const others = this.combine(matching, false);
     const alike = matching.every(({ noLocal }) => !noLocal);
     return { others, own: alike ? others : this.combine(matching, true) };

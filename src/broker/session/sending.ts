@@ -141,6 +141,7 @@ export function askRight(
   const channel = source.kind === "share" ? access.channelOf(topic) : source.channel?.name;
   if (rules.asked?.awaitsRead(topic, channel, reader, ahead)) return "undecided";
   if (rules.mayRead(topic, channel)) return "send";
+  if (channel !== undefined) access.refusedRead(topic, channel);
   // Nothing announces that a back end has changed its mind, so its denial is final.
   return rules.asked === undefined ? "denied" : "skip";
 }

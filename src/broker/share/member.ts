@@ -77,7 +77,11 @@ export class Member implements DeliverySource, WindowSource {
   /** Also true while a back end has yet to decide, so that the message is kept for the member. */
   mayReceive({ topic }: Message): boolean {
     const { access } = this.session;
-    return access === undefined || (access.mightReceive(topic) && !access.rules.denies("share"));
+    if (access === undefined) return true;
+    if (access.rules.denies("share")) return false;
+    if (access.mightReceive(topic)) return true;
+    access.refusedRead(topic);
+    return false;
   }
 
   pump(): void {

@@ -315,7 +315,10 @@ export class Subscriptions {
       const decided = this.#admission.filter(session, asked, declared.partitions);
       if ("reason" in decided) return decided;
       const inner = sharedInner(asked.filter) ?? asked.filter;
-      if (session.access?.rules.maySubscribe(inner, asked.filter) === false) return NO_GRANT;
+      if (session.access?.rules.maySubscribe(inner, asked.filter) === false) {
+        session.access.refusedFilter(inner);
+        return NO_GRANT;
+      }
       const before = session.subscriptions.get(asked.filter);
       const again = tally.granted.get(asked.filter);
       const fresh = before === undefined && again === undefined;

@@ -1,4 +1,5 @@
 /** Decides what a caller may read of a channel, as for an MQTT subscriber. */
+import type { AccessControl } from "../../auth/acl/access.ts";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import type { Routes } from "../../broker/routes.ts";
 import type { Message } from "../../storage/record.ts";
@@ -11,6 +12,7 @@ export class ReadRights {
     readonly caller: HttpCaller,
     private readonly channel: AppendChannel,
     private readonly routes: Routes,
+    private readonly access: AccessControl,
   ) {}
 
   get channelFilters(): readonly string[] {
@@ -35,6 +37,7 @@ export class ReadRights {
       const refusal = await this.#ask("subscribe", filter);
       if (refusal !== undefined) throw refusal;
       if (this.caller.rules.maySubscribe(filter)) continue;
+      this.access.refusedFilter(this.caller.rules, filter);
       throw new ReadRefusal(
         "not-allowed",
         `this user may not read all of ${filter} in channel ${name}; give a narrower filter`,
@@ -57,9 +60,11 @@ export class ReadRights {
     const { name } = this.channel;
     const asking = this.#ask("read", topic);
     if (asking !== undefined) return asking;
-    if (rules.asked !== undefined) return rules.mayRead(topic, name) ? "send" : "skip";
+    const mayRead = rules.mayRead(topic, name);
+    if (!mayRead) this.access.refusedRead(rules, topic, name);
+    if (rules.asked !== undefined) return mayRead ? "send" : "skip";
     if (rules.narrows && !rules.mayRead(topic, this.routes.holder(topic)?.name)) return "skip";
-    return rules.mayRead(topic, name) ? "send" : "stop";
+    return mayRead ? "send" : "stop";
   }
 
   /** Lets the login back end decide the next records, while one waits for its answer. */

@@ -53,7 +53,7 @@ async function openReader(
 ): Promise<RecordReader> {
   const { context, routes } = broker;
   const channel = logNamed(broker, names.name);
-  const rights = new ReadRights(caller, channel, routes);
+  const rights = new ReadRights(caller, channel, routes, broker.access);
   await rights.admit(filters);
   admitReader(caller.user);
   // A stream starts where a new subscriber of the channel does.

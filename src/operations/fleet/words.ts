@@ -27,7 +27,8 @@ const WORDS = new Map(Object.entries({
   missed: "An AMQP queue has missed messages in the last hour",
   missed_birth: "It has missed a Sparkplug birth, so values may be in wrong columns",
   missing_database: "Storage % began empty beside the backups of an earlier database",
-  missing_channel_rule: "Channel % has refused publishes in the last hour, for lack of an ACL rule",
+  missing_channel_rule:
+    "Channel % has refused publishes or readers in the last hour, for lack of an ACL rule",
   no_consumer: "An AMQP queue has messages and no consumer",
   no_worker: "Queue % has jobs and no worker",
   not_salvaged: "Storage % is damaged, and is not salvaged",

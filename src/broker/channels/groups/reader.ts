@@ -493,6 +493,9 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     if (this.group.members.askRights(message)) return false;
     const sessions = this.group.members.all.map(({ session }) => session);
     const mayRead = (session: Session) => session.mightRead(message.topic, this.channel.name);
+    for (const session of sessions) {
+      if (!mayRead(session)) session.access!.refusedRead(message.topic, this.channel.name);
+    }
     // Where filters are narrowed, any client may join, so only members that may read the channel
     // can cause a skip.
     const narrowedAway = (session: Session) =>
