@@ -22,6 +22,7 @@ roles:
     - {channel: events, allow: [read, write]}
     - {channel: state, allow: [read, write]}
     - {channel: log, allow: [read, write]}
+    - {channel: jobs__dlq, allow: [read]}
 `;
 
 const channels = (eventDays: number) => `
@@ -67,6 +68,7 @@ Deno.test("a month of an ordinary site, with an upgrade and a week switched off,
   using hook = new Receiver();
   await using site = new BackedUpSite({
     defaults: 2027,
+    limits: "session_queue_bytes: 1MiB\nmax_message_size: 256KiB",
     channels: channels(4),
     ingest: tables("n: INTEGER"),
   });
@@ -123,6 +125,8 @@ async function passDay(site: BackedUpSite, hook: Receiver, day: number): Promise
     () => hook.accepted.filter(({ payload }) => payload === `${day}`).length >= 2,
   );
   await visitOfPanel(site, day);
+  await visitsOfReaders(site, day);
+  await visitsOfOthers(site, day);
   // A problem becomes an alert at once, after a minute or after an hour.
   for (const ms of [3 * SECOND, MINUTE, 3 * SECOND, HOUR, 3 * SECOND, MINUTE, 3 * SECOND]) {
     await site.time.leap(ms);
@@ -140,6 +144,51 @@ async function visitOfPanel(site: BackedUpSite, day: number): Promise<void> {
   if (day === 1) await subscribed(panel, "heating/#");
   await taken(panel, "heating/setpoint");
   await left(panel);
+}
+
+function connected(site: BackedUpSite, clientId: string, more = {}): Promise<WireClient> {
+  const properties = { sessionExpiry: 60 * DAY / SECOND, ...more };
+  return WireClient.connected(site.port, { clientId, cleanStart: false, properties });
+}
+
+/** Readers of a channel whose retention deletes records every day, though none that they are owed. */
+async function visitsOfReaders(site: BackedUpSite, day: number): Promise<void> {
+  for (const [id, filter] of [["billing", "events/door"], ["worker", "$share/desk/events/door"]]) {
+    using reader = await connected(site, id);
+    if (day === 1) await subscribed(reader, filter);
+    await taken(reader, "events/door", `${day}`);
+    await left(reader);
+  }
+  if (day > 1) return;
+  using quiet = await connected(site, "siren");
+  await subscribed(quiet, "events/fire");
+  await left(quiet);
+  using former = await connected(site, "trial");
+  await subscribed(former, "events/door");
+  await taken(former, "events/door");
+  await former.unsubscribe({ packetId: 2, filters: ["events/door"] });
+  await former.expect("unsuback");
+  await left(former);
+}
+
+/** A dashboard, a display that is too small for a retained list, and a tablet in a drawer. */
+async function visitsOfOthers(site: BackedUpSite, day: number): Promise<void> {
+  if (day === 1) {
+    await site.publish(["home/devices", "x".repeat(5_000), { retain: true }]);
+    using tablet = await connected(site, "tablet");
+    await subscribed(tablet, "camera");
+    await left(tablet);
+  }
+  const picture = ["camera", "x".repeat(100_000), { properties: { messageExpiry: 60 } }] as const;
+  await site.publish(picture, picture);
+  using display = await connected(site, "display", { maximumPacketSize: 2_048 });
+  await subscribed(display, "home/#");
+  await left(display);
+  // From day 19 on, the rule that lets it only write to a channel refuses it.
+  using dashboard = await WireClient.connected(site.port);
+  await dashboard.subscribe({ subscriptions: [{ filter: "#", qos: 1 }] });
+  await dashboard.expectSuback(1, [day < 19 ? 1 : 0x87]);
+  await left(dashboard);
 }
 
 /** The card loses the page that tells this database from others, and one that a start reads. */
