@@ -19,6 +19,9 @@ const SAVE_WITHIN_MS = { news: 0, prolonged: 600_000 };
 /** Alerts look only every few seconds, and must see a reader that returns right after its loss. */
 const LEAST_MS = 10_000;
 
+/** After a survey that has found many readers, the next waits so long for each further one. */
+const SURVEY_PAUSE = { freeReaders: 1_000, msForEach: 0.5 };
+
 /** A session, a consumer group or an HTTP caller in one channel. */
 interface ReaderOfChannel {
   readonly channel: string;
@@ -45,6 +48,9 @@ export class ReaderLosses {
   /** Is told within how many ms a change should be stored. Undefined while there are no alerts. */
   changed: ((withinMs: number) => void) | undefined;
   readonly #channels = new Map<string, PassedReaders>();
+  /** The channels in which the last survey found a reader before a gap. */
+  #standing = new Set<string>();
+  #surveyFrom = -Infinity;
 
   constructor(private readonly clock: Clock) {}
 
@@ -113,15 +119,14 @@ export class ReaderLosses {
 
   /** A reader that stays before its gap stays on the page, but is an alert for an hour only. */
   *problems(survey: Iterable<SurveyedReader>): Iterable<Problem> {
-    const standing = this.#take(survey);
     const now = this.clock.monotonic();
+    if (now >= this.#surveyFrom) this.#take(survey, now);
     for (const [channel, readers] of this.#channels) {
       if (readers.advance(now)) this.changed?.(SAVE_WITHIN_MS.news);
       if (readers.isEmpty) {
         this.#channels.delete(channel);
         continue;
       }
-      standing.delete(channel);
       const text = textOf(channel);
       yield {
         ...critical(KIND, channel, text),
@@ -129,12 +134,13 @@ export class ReaderLosses {
         alert: { atOnce: true, text, namingText: `${text}. ${theyWereFor(readers.announced)}` },
       };
     }
-    for (const channel of standing) yield warning(KIND, channel, textOf(channel));
+    for (const channel of this.#standing) {
+      if (!this.#channels.has(channel)) yield warning(KIND, channel, textOf(channel));
+    }
   }
 
-  /** Returns the channels in which a reader stands before a gap. */
-  #take(survey: Iterable<SurveyedReader>): Set<string> {
-    const standing = new Set<string>();
+  #take(survey: Iterable<SurveyedReader>, now: number): void {
+    const standing = this.#standing = new Set<string>();
     const found = new Set<string>();
     for (const each of survey) {
       found.add(keyOf(each));
@@ -146,7 +152,7 @@ export class ReaderLosses {
       else if (!this.isTold(each)) this.#raise(each, true);
     }
     for (const key of this.absences.names()) if (!found.has(key)) this.#end(key);
-    return standing;
+    this.#surveyFrom = now + SURVEY_PAUSE.msForEach * (found.size - SURVEY_PAUSE.freeReaders);
   }
 }
 

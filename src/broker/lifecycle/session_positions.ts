@@ -112,7 +112,7 @@ export class SessionPositions {
     const consumer = channel.consumer(session);
     if (consumer === undefined) return true;
     const stays = session.link !== undefined || session.lifetime.bridge ||
-      this.context.resumeAtFloor;
+      channel.resumesAtFloor(session);
     return stays ? gapStart(consumer) !== undefined : consumer.position < channel.store.floor();
   }
 
