@@ -33,7 +33,7 @@ import type { EvictableQueue } from "./drops/evictions.ts";
 import type { Publisher } from "./publishing/publish.ts";
 import type { ReasonCode } from "./refusals/reason.ts";
 import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
-import { storedReaders } from "./drops/reader_survey.ts";
+import { storedReaders } from "./lifecycle/reader_survey.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
 import { Sessions } from "./lifecycle/sessions.ts";

@@ -1,4 +1,4 @@
-import { surveyReaders } from "../broker/drops/reader_survey.ts";
+import { surveyReaders } from "../broker/lifecycle/reader_survey.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { memory } from "../platform/memory/account.ts";
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";

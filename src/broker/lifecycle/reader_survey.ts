@@ -5,8 +5,8 @@ import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
 import type { Context } from "../context.ts";
-import type { Sessions } from "../lifecycle/sessions.ts";
-import type { SurveyedReader } from "./reader_losses.ts";
+import type { Sessions } from "./sessions.ts";
+import type { SurveyedReader } from "../drops/reader_losses.ts";
 
 interface SurveyedBroker {
   readonly context: Context;
