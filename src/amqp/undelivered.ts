@@ -3,13 +3,10 @@
  * messages of one priority in order, so one stop number says from which sequence number or offset on
  * they are undelivered. Without a stop number, every stored message counts as redelivered.
  */
-import { endsWithin } from "../platform/async/waiting.ts";
-import { errorText, type Log } from "../platform/log/log.ts";
+import type { Log } from "../platform/log/log.ts";
 import type { Provider } from "../storage/contract.ts";
+import { leaveStopNumbers } from "../storage/database/start/stop_numbers.ts";
 import type { VirtualHosts } from "./hosts/hosts.ts";
-
-/** A stop does not wait longer for a database, since nothing is lost without the numbers. */
-const WRITE_MS = 10_000;
 
 /** Undefined for a memory provider. */
 export type StopNumbers = ReadonlyMap<string, number> | undefined;
@@ -42,8 +39,7 @@ export async function markUndelivered(hosts: VirtualHosts, home: Provider): Prom
 }
 
 async function write(provider: Provider, numbers: Map<string, number>, log: Log): Promise<void> {
-  const error = await endsWithin(provider.writeStopNumbers?.(numbers), WRITE_MS)
-    .then((ended) => ended ? undefined : `no answer within ${WRITE_MS / 1_000} s`, errorText);
+  const error = await leaveStopNumbers(provider, numbers);
   if (error === undefined) return;
   log.warn("cannot store which AMQP messages were never delivered; they count as redelivered", {
     provider: provider.name,

@@ -323,6 +323,7 @@ export class Broker {
       this.#deps,
     );
     await restoration.load();
+    await this.sessions.epochs.start(this.#sessionProvider, this.sessions.values());
     this.context.subscriberLosses.restored(this.sessions.values(), this.shares.values());
     this.context.readerLosses.restored(storedReaders(this.#deps.appendChannels));
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
@@ -520,8 +521,13 @@ export class Broker {
    * Returns false if a provider could not store everything, which has been logged.
    * @param lastWrites runs when all else is stored, so it takes no room that a promise needs.
    *   Only databases wait for it.
+   * @param isClean is asked then. If it returns false, nothing tells the next start of a clean stop.
    */
-  async close(step = PATIENTLY, lastWrites?: () => unknown): Promise<boolean> {
+  async close(
+    step = PATIENTLY,
+    lastWrites?: () => unknown,
+    isClean = () => true,
+  ): Promise<boolean> {
     let whole = true;
     await step("delayed deletions", () => this.deletions.stop());
     this.claimed.close();
@@ -530,7 +536,9 @@ export class Broker {
     await step("acknowledgements", () => this.context.drain.flush("departed"));
     await step("broadcasts", () => this.#broadcastLog.flush());
     await step("gateways", () => this.peers.gateways.stop());
-    const written = lastWrites?.();
+    const { sessions } = this;
+    const written = isClean() &&
+      Promise.all([sessions.epochs.stop(sessions.values()), lastWrites?.()]);
     const close = async (name: string, provider: Provider) => {
       if (provider.kind !== "memory") await written;
       try {

@@ -173,11 +173,10 @@ export async function startBroker(
     const steps = new StopSteps(log);
     await steps.run("saves", () => reloads.stop());
     await services.stop(steps.run);
-    const markCleanStop = async () => {
-      // A step that was given up may have left a consumer connected.
-      if (code === STOPPED && steps.complete) await amqp?.markUndelivered();
-    };
-    const allStored = await broker.close(steps.run, markCleanStop) && steps.complete;
+    // A step that was given up may have left a consumer connected.
+    const isClean = () => code === STOPPED && steps.complete;
+    const allStored = await broker.close(steps.run, () => amqp?.markUndelivered(), isClean) &&
+      steps.complete;
     if (configuration.pidFile !== undefined) removePidFile(configuration.pidFile);
     log.flush();
     log.info("the broker has stopped");

@@ -69,6 +69,11 @@ export interface Provider {
   readonly damaged?: boolean;
   /** True if `open` found no SQLite database, and created one. A reset after damage does not count. */
   readonly beganEmpty?: boolean;
+  /**
+   * True if `open` knows that a broker may have run on after this data: it is a backup or a salvage of
+   * SQLite, or snapshots with sessions that the last run did not save.
+   */
+  readonly rolledBack?: boolean;
   /** The positions that lay past the end of their channel when it was opened. */
   readonly pulledBack?: readonly PulledBackPosition[];
   readonly garbled: GarbledStates;

@@ -231,11 +231,23 @@ export class House implements AsyncDisposable {
    * The broker that starts on what is committed at this instant, as after a `kill -9`, `downtimeMs`
    * later. This one goes on, and is not seen by that one. SQLite only.
    */
-  async killed(downtimeMs = 0): Promise<House> {
+  killed(downtimeMs = 0): Promise<House> {
+    return this.#onCopy("WAL", downtimeMs);
+  }
+
+  /** Like `killed`, on a backup of this instant. */
+  restored(): Promise<House> {
+    return this.#onCopy("DELETE", 0);
+  }
+
+  async #onCopy(journalMode: string, downtimeMs: number): Promise<House> {
     const directory = Deno.makeTempDirSync({ dir: RUN });
     const database = openDatabase(this.#database, { readOnly: true });
     database.exec(`VACUUM INTO '${directory}/broker.db'`);
     database.close();
+    const copy = openDatabase(`${directory}/broker.db`);
+    copy.exec(`PRAGMA journal_mode=${journalMode}`);
+    copy.close();
     const house = new House(this.config, directory);
     house.time.begin(this.time.monotonic() + downtimeMs);
     await house.#start();

@@ -152,6 +152,8 @@ export class Restoration {
     // The limit may have been lowered since the session was stored.
     session.lifetime.expiry = this.sessions.grantedExpiry(record.expiry);
     session.lifetime.awaySince = record.awaySince;
+    session.lifetime.epoch = record.login?.packetIds?.epoch ?? 0;
+    session.lifetime.refusedReleases = record.login?.packetIds?.refusedReleases ?? 0;
     this.deps.wills.arm(session, record.will, record.willDue);
     this.deps.wills.replaced.add(session);
     session.outbox.window.receiveMaximum = record.window;

@@ -17,6 +17,7 @@ import { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import { fallBackOnMemory, openLiveQueue } from "../broadcast/live_queue.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
+import { IdEpochs } from "./id_epochs.ts";
 import { LateWrites } from "./late_writes.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
@@ -25,7 +26,7 @@ import { SessionPositions } from "./session_positions.ts";
 import { UnstoredSessions } from "./unstored_sessions.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
-import { sessionRecord, storedWindow } from "../session/session_record.ts";
+import { sessionRecord, storedLogin, storedWindow } from "../session/session_record.ts";
 import {
   afterFlush,
   ANOTHER_USERS,
@@ -83,6 +84,7 @@ export class Sessions {
   readonly unstored: UnstoredSessions;
   readonly refused: RefusedSessions;
   readonly positions: SessionPositions;
+  readonly epochs: IdEpochs;
   readonly #lateWrites: LateWrites;
   readonly #order = new ConnectOrder();
 
@@ -92,6 +94,7 @@ export class Sessions {
     private readonly deps: LifecycleDependencies,
   ) {
     this.registry = new SessionRegistry(context);
+    this.epochs = new IdEpochs(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
     this.positions = new SessionPositions(context, this.registry, deps);
     this.teardown = new SessionTeardown(context, store, this.registry, deps);
@@ -317,7 +320,7 @@ export class Sessions {
       ...before,
       expiry,
       awaySince: 0n,
-      login: request.login,
+      login: storedLogin(session, request.login),
       will: request.will,
       willDue: 0n,
       window: storedWindow(session, Math.max(receiveMaximum, request.receiveMaximum)),
@@ -377,6 +380,7 @@ export class Sessions {
         if (session.lifetime.lackedRoom) fallBackOnMemory(session);
         this.positions.resumeAtFloor(session, told);
         this.#rejoin(session);
+        this.epochs.resumed(session);
         resume(session, link, this.context);
         this.deps.wills.replaced.add(session);
         if (!stored) this.#lateWrites.storeLater(session, link);
@@ -426,6 +430,7 @@ export class Sessions {
     session.outbox.window.receiveMaximum = request.receiveMaximum;
     this.deps.wills.arm(session, request.will);
     session.lifetime.expiry = requestedExpiry;
+    session.lifetime.epoch = this.epochs.current;
     const replacing = old === undefined
       ? undefined
       : await Replacing.begin(old, this.store, this.deps);

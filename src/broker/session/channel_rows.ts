@@ -77,9 +77,7 @@ export class ChannelRows {
     { offset, bytes }: Outgoing,
     delivery: Delivery,
   ): WindowEntry | undefined {
-    const { window } = this.outbox;
-    const derived = origin.derivesPacketIds && delivery.qos === 2 ? window.idOf(offset) : undefined;
-    const packetId = derived ?? window.nextId();
+    const packetId = this.outbox.nextId(delivery.qos, origin.derivesPacketIds ? offset : undefined);
     const entry = newEntry(source, offset, delivery, bytes, packetId);
     if (!this.outbox.reserve(entry)) return undefined;
     if (entry.qos === 2) this.add(entry, origin);

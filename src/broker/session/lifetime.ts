@@ -42,6 +42,10 @@ export class Lifetime {
   /** In ms on the monotonic clock. Undefined while the client is connected. */
   expiresAt: number | undefined;
   login: Login | undefined;
+  /** The epoch of `IdEpochs` in which the session began. */
+  epoch = 0;
+  /** How often in a row the client has disconnected at a PUBREL that it may not have known. */
+  refusedReleases = 0;
   /** True if the session is stored only so that its Will survives a broker crash. */
   willStored = false;
   stored = false;

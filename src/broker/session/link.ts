@@ -47,6 +47,8 @@ export interface ClientLink {
   readonly address: string;
   /** The number of bytes that are buffered and not yet written to the socket. */
   readonly buffered: number;
+  /** False once the connection is closing or lost. */
+  readonly open?: boolean;
   traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet exceeds the client's

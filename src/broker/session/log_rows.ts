@@ -135,10 +135,10 @@ export class LogRows implements WindowSource {
     const { writer } = this;
     const { outbox, keepsRows } = session;
     const { offset, assignment } = outgoing;
-    const known = outbox.window.idOf(offset);
-    const packetId = known ?? outbox.window.nextId();
+    const known = delivery.qos === 1 ? outbox.window.idOf(offset) : undefined;
+    const packetId = known ?? outbox.nextId(delivery.qos, offset);
     const entry = newEntry(this, offset, delivery, outgoing.bytes + LOG_ENTRY_BYTES, packetId);
-    const needsRow = delivery.qos === 2 || known === undefined || this.#staleRows?.has(packetId);
+    const needsRow = known === undefined || this.#staleRows?.has(packetId);
     const storesFirst = keepsRows && (needsRow || writer.storing);
     // At QoS 2, a message without a row has never been sent.
     if (storesFirst && delivery.qos === 1) entry.dup = outgoing.dup;

@@ -1,6 +1,7 @@
-import type { QoS } from "../../storage/record.ts";
+import type { Offset, QoS } from "../../storage/record.ts";
 import { Reason } from "../refusals/reason.ts";
 import type { AckDelay } from "./ack_delay.ts";
+import type { DoubtedIds } from "./doubted_ids.ts";
 import type { BorrowedDelivery, ClientLink, CloseReason } from "./link.ts";
 import { pumpQueue } from "./pump_queue.ts";
 import {
@@ -89,6 +90,8 @@ export class Outbox implements BurstReader {
   ackDelay: AckDelay | undefined;
   /** The room that the session's queues have borrowed beyond `queueBytes`. */
   borrowedBytes = 0;
+  /** Set if the client may hold QoS 2 packet identifiers that are not in the window. */
+  doubted: DoubtedIds | undefined;
   /** Set once the connection's window has been full, if it could grow. */
   #batches: Batches | undefined;
 
@@ -326,6 +329,16 @@ export class Outbox implements BurstReader {
     return !this.#resends?.length;
   }
 
+  /**
+   * Returns the packet identifier for a delivery that was admitted.
+   * @param offset at QoS 2, the offset whose identifier is preferred
+   */
+  nextId(qos: QoS, offset?: Offset): number {
+    return qos === 2
+      ? this.doubted?.take() ?? this.window.nextUsualId(offset)
+      : this.window.nextId();
+  }
+
   /** Sends at QoS 0. Returns false if the packet exceeds the client's Maximum Packet Size. */
   sendUnacknowledged(delivery: BorrowedDelivery): boolean {
     this.#sent++;
@@ -433,6 +446,7 @@ export class Outbox implements BurstReader {
   }
 
   onPubcomp(packetId: number): void {
+    this.doubted?.onPubcomp(packetId);
     const entry = this.window.get(packetId);
     if (entry === undefined || !entry.inFlight || entry.qos !== 2 || entry.state === "sent") return;
     this.#finish(entry);
@@ -444,6 +458,10 @@ export class Outbox implements BurstReader {
     this.window.remove(entry);
     this.ackDelay?.acknowledged(entry);
     entry.source.acknowledged?.(entry, refused);
+    this.goOn();
+  }
+
+  goOn(): void {
     this.#resendSome();
     this.roomMade();
   }
@@ -464,6 +482,7 @@ export class Outbox implements BurstReader {
    */
   resume(link: ClientLink, keeps: (entry: WindowEntry) => boolean): void {
     this.attach(link);
+    this.doubted?.attach();
     this.#resends = [];
     for (const entry of this.window.entries()) {
       if (entry.state === "storing") continue;
@@ -472,7 +491,7 @@ export class Outbox implements BurstReader {
       else if (entry.state === "sent") this.#resends.push(entry);
       else if (entry.state !== "withheld") {
         this.window.sent(entry);
-        if (entry.state === "released") link.release(entry.packetId);
+        if (entry.state === "released") this.#releaseAgain(entry, link);
       }
     }
     this.#resends.reverse();
@@ -481,7 +500,15 @@ export class Outbox implements BurstReader {
     this.#schedulePump();
   }
 
+  #releaseAgain(entry: WindowEntry, link: ClientLink): void {
+    if (this.doubted === undefined) return link.release(entry.packetId);
+    if (this.doubted.releaseAgain(entry)) return;
+    this.window.remove(entry);
+    entry.source.acknowledged?.(entry);
+  }
+
   #resendSome(): void {
+    if (this.doubted?.holdsResends) return;
     while (this.#resends?.length && this.#link !== undefined && this.window.mayResend) {
       const entry = this.#resends.pop()!;
       if (this.window.get(entry.packetId) !== entry) continue;
@@ -532,6 +559,7 @@ export class Outbox implements BurstReader {
    * that go to another client instead, such as another member of a consumer group.
    */
   detach(lost = false): void {
+    this.doubted?.detach(this.#link?.open === false);
     this.#link = undefined;
     this.ackDelay = undefined;
     this.#batches = undefined;

@@ -121,7 +121,8 @@ export function admitReceiver(
     session.rows!.log.makeRoom();
     return "full";
   }
-  return hasRoom(source, session, qos, outgoing.bytes) ? "send" : "full";
+  if (!hasRoom(source, session, qos, outgoing.bytes)) return "full";
+  return qos === 2 && session.outbox.doubted?.prepare(outgoing.offset) === false ? "full" : "send";
 }
 
 /**
@@ -269,7 +270,7 @@ function putInFlight(
   const origin = tracker.storing || needsRow ? tracker.origin : undefined;
   if (origin !== undefined) return session.rows!.channels.send(tracker, origin, outgoing, delivery);
   const { offset, bytes } = outgoing;
-  const entry = newEntry(tracker, offset, delivery, bytes, outbox.window.nextId());
+  const entry = newEntry(tracker, offset, delivery, bytes, outbox.nextId(delivery.qos));
   if (!outbox.send(entry)) return undefined;
   if (needsRow) session.rows!.channels.addIdentifier(entry);
   return entry;

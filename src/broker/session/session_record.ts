@@ -1,4 +1,4 @@
-import type { SessionRecord } from "../../storage/contract.ts";
+import type { Login, SessionRecord } from "../../storage/contract.ts";
 import type { Session } from "./session.ts";
 import { LARGEST_PACKET_ID } from "./window.ts";
 
@@ -15,11 +15,18 @@ export function sessionRecord(session: Session): SessionRecord {
     expiry: session.lifetime.expiry,
     awaySince: session.lifetime.awaySince,
     subscriptions: [...session.subscriptions.values()],
-    login: session.lifetime.login,
+    login: storedLogin(session, session.lifetime.login),
     will: session.will.unpublished?.will ?? session.will.armed,
     willDue: session.will.unpublished?.due ?? session.will.due,
     window: storedWindow(session, session.outbox.window.receiveMaximum),
   };
+}
+
+/** Adds to a login what the session keeps from one connection to the next. */
+export function storedLogin({ lifetime }: Session, login: Login | undefined): Login | undefined {
+  const { epoch, refusedReleases } = lifetime;
+  if (login === undefined || epoch + refusedReleases === 0 && !login.packetIds) return login;
+  return { ...login, packetIds: { epoch, refusedReleases } };
 }
 
 /**

@@ -82,6 +82,10 @@ export interface WindowEntry {
 export const ENTRY_BYTES = 600;
 
 export const LARGEST_PACKET_ID = 65_535;
+/** The highest identifiers are spare. At QoS 2 only `DoubtedIds` gives them out, a block for each epoch. */
+export const SPARE_BLOCKS = 64;
+export const SPARE_BLOCK_IDS = 256;
+export const LAST_USUAL_ID = LARGEST_PACKET_ID - SPARE_BLOCKS * SPARE_BLOCK_IDS;
 const HALF_OF_IDS = 32_768;
 /** So many identifiers before and after that of the broadcast log's end are left to stored messages. */
 const IDS_NEAR_LOG_END = 8_192;
@@ -241,6 +245,10 @@ export class Window {
     return this.#size - this.#withheld < this.#receiveMaximum && this.#size < LARGEST_PACKET_ID;
   }
 
+  get hasOpenQos2(): boolean {
+    return this.#places.some((entry) => entry?.qos === 2 && entry.state !== "withheld");
+  }
+
   get mayResend(): boolean {
     return this.#inFlight < this.#receiveMaximum;
   }
@@ -248,6 +256,14 @@ export class Window {
   /** The caller must first check that the in-flight window is not full. */
   nextId(): number {
     return this.#lastId = this.#freeIdAfter(this.#lastId);
+  }
+
+  /** Like `nextId`, but leaves the spare identifiers out while it can, and prefers that of `offset`. */
+  nextUsualId(offset: Offset | undefined): number {
+    const derived = offset === undefined ? undefined : this.idOf(offset);
+    if (derived !== undefined && derived <= LAST_USUAL_ID) return derived;
+    const largest = this.#size < LAST_USUAL_ID ? LAST_USUAL_ID : LARGEST_PACKET_ID;
+    return this.#lastId = this.#freeIdAfter(this.#lastId, largest);
   }
 
   /**
@@ -267,14 +283,14 @@ export class Window {
     return this.#lastDirectId = this.#freeIdAfter(last);
   }
 
-  #freeIdAfter(last: number): number {
+  #freeIdAfter(last: number, largest = LARGEST_PACKET_ID): number {
     if (2 * this.#size >= this.#places.length && this.#places.length <= LARGEST_PACKET_ID) {
       this.#grow();
     }
     const mask = this.#places.length - 1;
     let id = last;
     do {
-      id = id === LARGEST_PACKET_ID ? 1 : id + 1;
+      id = id >= largest ? 1 : id + 1;
     } while (this.#places[id & mask] !== undefined);
     return id;
   }

@@ -78,6 +78,8 @@ export interface Login {
   readonly runs?: readonly number[];
   /** For a bridge with a Will: the lowest offset that its values on the Will's topic can have. */
   readonly statusFrom?: Offset;
+  /** Belongs to the session and not to its last login. Absent means that both numbers are 0. */
+  readonly packetIds?: { readonly epoch: number; readonly refusedReleases: number };
   readonly passwordMark?: string;
   /** The login source that admitted the user. It is absent for password files and certificates. */
   readonly source?: "users" | "jwt" | "http";

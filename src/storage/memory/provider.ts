@@ -99,6 +99,10 @@ export class MemoryProvider implements Provider {
     );
   }
 
+  get rolledBack(): boolean {
+    return this.#snapshots?.rolledBack === true;
+  }
+
   /** Waits for the lock, because the previous broker may still be writing its snapshots. */
   async standBy(stop: AbortSignal): Promise<void> {
     const folder = this.options.snapshots?.directory.path;
@@ -380,7 +384,7 @@ export class MemoryProvider implements Provider {
     return true;
   }
 
-  sweepPositions(
+  async sweepPositions(
     held: (clientId: string) => boolean,
     now: Nanoseconds,
     maxExpiry = Infinity,
@@ -389,7 +393,9 @@ export class MemoryProvider implements Provider {
     for (const store of this.#appends.values()) {
       dropped += store.sweepPositions((position) => readerEnded(position, held, now, maxExpiry));
     }
-    return Promise.resolve(dropped);
+    // Only a broker's start comes here, and a command that opens the snapshots must leave the mark.
+    if (this.#sessions.bytes() > 0) await this.#snapshots?.markInUse();
+    return dropped;
   }
 
   recoverHolds(

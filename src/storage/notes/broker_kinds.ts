@@ -5,6 +5,7 @@ import {
   ALERT_NOTES,
   IMPORTED_LINE_NOTES,
   OPERATIONS_NOTES,
+  PACKET_ID_NOTES,
   READER_NOTES,
   TOKEN_KEY_NOTES,
   USER_NOTES,
@@ -190,6 +191,22 @@ export const REFUSED_SESSIONS = noteKind({
   topics: /^sessions$/,
   shape: mapOf(count),
   effect: "sessions that wait for their deletion wait for a whole day again",
+});
+
+/**
+ * `epoch` counts the starts that may have lost in-flight rows. `blocks` has the blocks of packet
+ * identifiers of the last ones, and ends with this one's. Sessions from the epoch `freshFrom` on have
+ * never used that block.
+ */
+export const ID_EPOCH = noteKind({
+  store: PACKET_ID_NOTES,
+  topics: /^epoch$/,
+  shape: fields({
+    epoch: count,
+    blocks: where(listOf(where(count, (block) => block < 64)), ({ length }) => length > 0),
+    freshFrom: count,
+  }),
+  effect: "QoS 2 subscribers get a PUBREL for packet identifiers that they do not hold",
 });
 
 /** The ranges of the dead letters that an operator has retried, purged or erased. */

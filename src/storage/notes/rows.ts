@@ -44,6 +44,9 @@ export const TABLE_WILL_NOTES = "$saguin/table-wills";
 /** The copy of the page's file, and the routes that each saved table has last had. */
 export const EDITS_NOTES = "$saguin/edits";
 
+/** Which packet identifiers the doubted sessions use. */
+export const PACKET_ID_NOTES = "$saguin/packet-ids";
+
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {

@@ -8,12 +8,14 @@ export function parseLogin(text: string): Login | undefined {
   } catch {
     return undefined;
   }
-  const { user, listener, keepAlive, certificate, runs = [] } = login ?? {};
+  const { user, listener, keepAlive, certificate, runs = [], packetIds } = login ?? {};
   const whole = typeof user === "string" && typeof listener === "string" &&
     typeof keepAlive === "number" && (certificate === undefined ||
       (Array.isArray(certificate?.authorities) && Array.isArray(certificate.serials)));
   const hasRuns = Array.isArray(runs) && runs.every(Number.isInteger);
-  return whole && hasRuns && areRights(login!.rights) ? login! : undefined;
+  const hasIds = packetIds === undefined ||
+    [packetIds?.epoch, packetIds?.refusedReleases].every(Number.isInteger);
+  return whole && hasRuns && hasIds && areRights(login!.rights) ? login! : undefined;
 }
 
 /** Returns true if a stored value is absent, or has the form of a login's rights. */

@@ -4,7 +4,7 @@ import { StorageFailure, type StoreSpec } from "../contract.ts";
 import { ProviderLock } from "../opening/lock.ts";
 import type { ChannelSnapshot, ProviderState } from "../memory/state.ts";
 import type { SnapshotDirectory } from "./files/directory.ts";
-import { LOCK_FILE } from "./files/file_names.ts";
+import { IN_USE_FILE, LOCK_FILE } from "./files/file_names.ts";
 import type { ManifestEntry } from "./encoding/format.ts";
 import { type LoadedSnapshot, SnapshotLoader } from "./files/load.ts";
 import { saveSnapshot } from "./files/save.ts";
@@ -16,11 +16,14 @@ export interface SnapshotSettings {
 
 /**
  * Manages the `snapshot_dir` of a memory provider. It locks the directory, loads the snapshots at
- * startup and saves them at a graceful shutdown. Nothing is written while the broker runs.
+ * startup and saves them at a graceful shutdown. No snapshot is written while the broker runs.
  */
 export class SnapshotStore {
   #lock: ProviderLock | undefined;
   #lastStop: Nanoseconds = 0n;
+  #isInUse = false;
+  /** True if a broker has run on these sessions before, and has not saved them. */
+  rolledBack = false;
 
   constructor(
     private readonly provider: string,
@@ -49,12 +52,33 @@ export class SnapshotStore {
       const loader = new SnapshotLoader(this.provider, directory, this.log);
       const loaded = await loader.load(stores, restore);
       this.#lastStop = loaded.lastStop;
+      this.rolledBack = await directory.read(IN_USE_FILE) !== undefined;
       this.#lock = lock;
       return loaded;
     } catch (error) {
       lock.abandon();
       throw error;
     }
+  }
+
+  /** A failure does not refuse the start, since the disk may have room again by the stop. */
+  async markInUse(): Promise<void> {
+    const { directory } = this.settings;
+    try {
+      (await directory.create(IN_USE_FILE)).close();
+      this.#isInUse = true;
+      await directory.sync();
+    } catch (error) {
+      this.#warnOfMark(error);
+    }
+  }
+
+  #warnOfMark(error: unknown): void {
+    this.log.warn("cannot keep track of whether snapshots are in use", {
+      provider: this.provider,
+      file: `${this.settings.directory.path}/${IN_USE_FILE}`,
+      error: errorText(error),
+    });
   }
 
   /** Loads channels added at run time. Throws if a snapshot is damaged or of another type. */
@@ -100,6 +124,7 @@ export class SnapshotStore {
             `${directory.path} were not written: ${files}`,
         );
       }
+      if (this.#isInUse) await directory.remove(IN_USE_FILE).catch((why) => this.#warnOfMark(why));
       this.log.info("a memory provider is written to its snapshots", {
         provider: this.provider,
         directory: directory.path,

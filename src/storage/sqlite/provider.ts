@@ -120,6 +120,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
   damaged = false;
   beganEmpty = false;
+  rolledBack = false;
   readonly #failedChecksums: ChecksumFailures;
   #awaitedLock: ProviderLock | undefined;
   readonly #lockedOut = new Int32Array(new SharedArrayBuffer(4));
@@ -261,6 +262,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         writer,
         available,
       });
+      this.rolledBack = opened.isCopy;
       this.#sayBound(opened);
       if (opened.restoredPositions > 0) this.foundGarbledPosition();
       this.repairedProgress(opened.repairedProgress);

@@ -178,6 +178,7 @@ export const SAMPLES: readonly Sample[] = [
   samples(broker.CLAIMED_RETAINED, "claimed", {
     log: { filters: "log/#", messages: 2, newest: 7, leftMs: 500 },
   }),
+  samples(broker.ID_EPOCH, "epoch", { epoch: 3, blocks: [63, 0, 17], freshFrom: 2 }),
   samples(broker.REFUSED_SESSIONS, "sessions", { "the filter lies inside queue jobs": 500 }),
   samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }, {
     marks: "5c2e91aa",

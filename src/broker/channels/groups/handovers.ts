@@ -116,7 +116,9 @@ export class GroupHandovers implements Tracker, RowOrigin {
     const rows = session.keepsRows ? session.rows!.channels : undefined;
     let entry = rows?.send(this, this, outgoing, delivery);
     if (entry === undefined) {
-      outbox.window.add(entry = newEntry(this, offset, delivery, bytes, outbox.window.nextId()));
+      outbox.window.add(
+        entry = newEntry(this, offset, delivery, bytes, outbox.nextId(delivery.qos)),
+      );
     }
     this.#handovers.set(entry, { session, rows, open, lane });
     this.#storing.set(session, (this.#storing.get(session) ?? 0) + 1);

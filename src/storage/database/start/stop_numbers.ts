@@ -6,7 +6,9 @@
  * before it accepts a client. A position must lie within its log, which is empty here, so the number
  * is part of the reader's name.
  */
-import { type Position, sessionReader } from "../../contract.ts";
+import { endsWithin } from "../../../platform/async/waiting.ts";
+import { errorText } from "../../../platform/log/log.ts";
+import { type Position, type Provider, sessionReader } from "../../contract.ts";
 import { FIRST_OFFSET } from "../../record.ts";
 import { textChecksum } from "../../hashes/fnv.ts";
 
@@ -15,7 +17,19 @@ export const STOP_NUMBERS = "$saguin/stop-marks";
 /** A stop has to wait for every queued write, even if each of them fails. */
 export const NUMBERS_AT_ONCE = 250;
 
+/** A stop does not wait longer for a database, since nothing is lost without the numbers. */
+const WRITE_MS = 10_000;
+
 const PREFIX = sessionReader("$stop ");
+
+/** Returns why the numbers are not all stored, or undefined. */
+export function leaveStopNumbers(
+  provider: Provider,
+  numbers: ReadonlyMap<string, number>,
+): Promise<string | undefined> {
+  return endsWithin(provider.writeStopNumbers?.(numbers), WRITE_MS)
+    .then((ended) => ended ? undefined : `no answer within ${WRITE_MS / 1_000} s`, errorText);
+}
 
 export function stopNumberPosition(name: string, value: number): Position {
   const text = `${value} ${name}`;

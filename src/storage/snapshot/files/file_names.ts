@@ -5,6 +5,8 @@ export const MANIFEST_FILE = "saguin.manifest";
 export const LOG_FILE = "saguin.broadcast";
 export const SESSIONS_FILE = "saguin.sessions";
 export const LOCK_FILE = "saguin.lock";
+/** Exists from the loading of sessions until they are saved again. */
+export const IN_USE_FILE = "saguin.in-use";
 const CHANNEL_SUFFIX = ".snapshot";
 const TEMPORARY_SUFFIX = ".tmp";
 

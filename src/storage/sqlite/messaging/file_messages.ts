@@ -104,6 +104,8 @@ export interface Opened extends OpenedContents {
   readonly ceiling: { readonly publish: number; readonly total: number } | undefined;
   /** How many garbled positions were moved back to their copies. */
   readonly restoredPositions: number;
+  /** True for a backup, a salvage or a copy by `VACUUM INTO`, at its first opening. */
+  readonly isCopy: boolean;
 }
 
 /** Both numbers count frames of the write-ahead log. */

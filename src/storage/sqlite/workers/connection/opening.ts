@@ -57,10 +57,10 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
   const created = createPrivate(filePath);
   let database: DatabaseSync | undefined;
   try {
-    const isNew = created || inspect(request);
+    const found = created ? "empty" : inspect(request);
     const byDefault = request.maxBytes === undefined ? PAGE_SIZE : BOUNDED_PAGE_SIZE;
     database = openForWriting(filePath, request.pageSize ?? byDefault);
-    if (isNew) createSchema(database, request.revision, request.now);
+    if (found === "empty") createSchema(database, request.revision, request.now);
     const pageSize = pragmaNumber(database, "page_size");
     const ceiling = ceilingOf(request, pageSize);
     const channels = upgradeAndLoad(database, request, say);
@@ -72,6 +72,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
       freePages: pragmaNumber(database, "freelist_count"),
       ceiling,
       restoredPositions,
+      isCopy: found === "copy",
       repairedProgress: unlessDamaged(() => repairProgress(database!).length, () => 0),
     };
     return { database, channels, opened };
@@ -221,17 +222,16 @@ function freeBytes(database: DatabaseSync): number {
 }
 
 /**
- * Checks a database's schema version before anything is written, and returns true if the database
- * is empty. If a write-ahead log exists, the database is opened read-only so that no checkpoint
- * runs.
+ * Checks a database's schema version before anything is written. If a write-ahead log exists, the
+ * database is opened read-only so that no checkpoint runs.
  */
-function inspect({ filePath, checks }: OpenWriter): boolean {
+function inspect({ filePath, checks }: OpenWriter): "empty" | "copy" | "in use" {
   refuseEmptied(filePath);
   const readOnly = sizeOf(filePath + "-wal") > 0;
   using database = openWaiting(filePath, { readOnly });
-  if (isEmpty(database)) return true;
+  if (isEmpty(database)) return "empty";
   if (checks) checkAtStart(database);
-  return false;
+  return pragma(database, "journal_mode").journal_mode === "wal" ? "in use" : "copy";
 }
 
 /** @throws Error if this broker cannot read the database */

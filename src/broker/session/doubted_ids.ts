@@ -1,0 +1,248 @@
+import type { Timer } from "../../platform/time/timers.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { Session } from "./session.ts";
+import { LAST_USUAL_ID, packetIdOf, SPARE_BLOCK_IDS, type WindowEntry } from "./window.ts";
+
+/** After so many disconnects in a row, a client gets no PUBREL that it may not know. */
+const MOST_REFUSALS = 2;
+/** The time in which a client answers a PUBREL, or disconnects because of it. */
+const ANSWER_MS = 5_000;
+/** A client that had given up before its CONNACK is gone by then, so that it is not blamed twice. */
+const SECOND_TRY_MS = 1_000;
+/** At least so many identifiers are released ahead of their use, beyond those that fill the window. */
+const IDS_AHEAD = 32;
+/**
+ * A client most likely holds the identifiers of the offsets from its first message on. Many deliver what
+ * they hold at its PUBREL, however old it is by then. So the turn begins this far beyond, and they come last.
+ */
+const LIKELY_HELD_IDS = 8_192;
+/**
+ * libmosquitto announces this Receive Maximum unless it is told another. It counts the identifiers that
+ * it holds against that, and gives up at the first message too many. So a client with this value gets
+ * the PUBRELs before any message, and enough of them to pass all that a power cut can lose.
+ */
+const LIBMOSQUITTO = { receiveMaximum: 20, idsAhead: 512 };
+
+/** The spare identifiers that this epoch uses. */
+interface SpareBlock {
+  readonly firstId: number;
+  /** True if the session's client cannot hold one of them. */
+  readonly isFresh: boolean;
+}
+
+/**
+ * Gives out the QoS 2 packet identifiers of a session whose client may hold some that the broker has
+ * forgotten. It begins with a fresh block. Then it takes the usual identifiers in turn, each only
+ * after the client has answered a PUBREL for it. So that PUBCOMP never meets a delivery.
+ *
+ * ```
+ * turn:  0            used        answered        asked           LAST_USUAL_ID
+ *        | given out  | free      | PUBREL sent   | may be held   |
+ * ```
+ *
+ * Some clients disconnect at a PUBREL that they do not know, and some ignore it. Both get the block
+ * again and again instead. A client may also not know a PUBREL that a start has restored, because it
+ * has answered it already.
+ */
+export class DoubtedIds {
+  /** The identifier of turn 0. */
+  #first: number | undefined;
+  #used = 0;
+  #answered = 0;
+  #asked = 0;
+  #usedOfBlock = 0;
+  /** These were in flight when their turn came, so they got no PUBREL and stay unused. */
+  readonly #passed = new Set<number>();
+  readonly #restored: Set<WindowEntry>;
+
+  // These belong to the current connection.
+  readonly #unanswered = new Set<number>();
+  #askedAt = 0;
+  #timer: Timer | undefined;
+  #client: "untried" | "awaits second try" | "answers" | "silent" = "untried";
+  #holdsResends = false;
+
+  constructor(
+    private readonly session: Session,
+    private readonly block: SpareBlock,
+    private readonly context: Context,
+  ) {
+    this.#restored = new Set(
+      session.outbox.window.entries().filter(({ state, packetId }) =>
+        state === "released" &&
+        (packetId < block.firstId || packetId >= block.firstId + SPARE_BLOCK_IDS)
+      ),
+    );
+  }
+
+  get #isRefused(): boolean {
+    return this.session.lifetime.refusedReleases >= MOST_REFUSALS;
+  }
+
+  get #countsHeldIds(): boolean {
+    return this.session.outbox.window.receiveMaximum === LIBMOSQUITTO.receiveMaximum;
+  }
+
+  /** True while the resends must wait, so that they follow the restored PUBRELs. */
+  get holdsResends(): boolean {
+    return this.#holdsResends;
+  }
+
+  /** Call it for each new connection, before anything is resent. */
+  attach(): void {
+    if (this.session.lifetime.refusedReleases !== MOST_REFUSALS - 1) return;
+    this.#client = "awaits second try";
+    this.#after(SECOND_TRY_MS, () => {
+      this.#client = "untried";
+      for (const packetId of this.#unanswered) this.#release(packetId);
+      if (this.#holdsResends) this.#awaitAnswer();
+    });
+  }
+
+  /** Repeats the PUBREL of an earlier connection. Returns false if the entry must end without it. */
+  releaseAgain(entry: WindowEntry): boolean {
+    const { packetId } = entry;
+    if (!this.#restored.has(entry)) this.session.link!.release(packetId);
+    else if (this.#isRefused) return !this.#restored.delete(entry);
+    else if (this.#client !== "awaits second try") this.#release(packetId);
+    else {
+      this.#unanswered.add(packetId);
+      this.#holdsResends = true;
+    }
+    return true;
+  }
+
+  /**
+   * Returns true if `take` has an identifier. Otherwise it sees to one, and wakes the outbox then.
+   * @param offset that of the message which needs it
+   */
+  prepare(offset: Offset): boolean {
+    this.#first ??= packetIdOf(Math.floor(offset) + (this.#countsHeldIds ? 0 : LIKELY_HELD_IDS));
+    if (this.#holdsResends) return false;
+    if (this.#isRefused || this.#freeId() !== undefined) return true;
+    if (this.#client === "awaits second try") return false;
+    // A client that disconnects may forget its open exchanges, and then refuse their PUBRELs too.
+    if (this.#client === "answers" || !this.session.outbox.window.hasOpenQos2) this.#askAhead();
+    if (this.#client !== "silent") this.#awaitAnswer();
+    return false;
+  }
+
+  /** Returns undefined if the block is in flight to a client that takes no PUBREL for others. */
+  take(): number | undefined {
+    const id = this.#freeId();
+    if (id === undefined) return undefined;
+    if (id > LAST_USUAL_ID) this.#usedOfBlock++;
+    else this.#used++;
+    if (this.#client === "answers") this.#askAhead();
+    return id;
+  }
+
+  #freeId(): number | undefined {
+    const { block: { firstId, isFresh }, session: { outbox: { window } } } = this;
+    if (!isFresh || this.#countsHeldIds || this.#usedOfBlock >= SPARE_BLOCK_IDS) {
+      // After one whole turn, all are released.
+      const end = this.#answered < LAST_USUAL_ID ? this.#answered : this.#used + LAST_USUAL_ID;
+      for (; this.#used < end; this.#used++) {
+        const id = this.#idOf(this.#used);
+        if (!this.#passed.has(id) && window.get(id) === undefined) return id;
+      }
+      if (!this.#isRefused && this.#client !== "silent") return undefined;
+    }
+    for (let tries = 0; tries < SPARE_BLOCK_IDS; tries++, this.#usedOfBlock++) {
+      const id = firstId + this.#usedOfBlock % SPARE_BLOCK_IDS;
+      if (window.get(id) === undefined) return id;
+    }
+  }
+
+  #idOf(turn: number): number {
+    return 1 + ((this.#first ?? 1) - 1 + turn) % LAST_USUAL_ID;
+  }
+
+  #askAhead(): void {
+    const { window } = this.session.outbox;
+    const ahead = window.size + (this.#countsHeldIds ? LIBMOSQUITTO.idsAhead : IDS_AHEAD);
+    if (this.#asked - this.#used >= ahead) return;
+    for (const end = Math.min(this.#used + 2 * ahead, LAST_USUAL_ID); this.#asked < end;) {
+      const id = this.#idOf(this.#asked++);
+      if (window.get(id) === undefined) this.#release(id);
+      else this.#passed.add(id);
+    }
+    this.#advance();
+  }
+
+  #release(packetId: number): void {
+    this.#unanswered.add(packetId);
+    this.#askedAt = this.context.clock.monotonic();
+    this.session.link!.release(packetId);
+  }
+
+  #advance(): void {
+    while (this.#answered < this.#asked && !this.#unanswered.has(this.#idOf(this.#answered))) {
+      this.#answered++;
+    }
+  }
+
+  #awaitAnswer(): void {
+    if (this.#timer !== undefined) return;
+    this.#after(ANSWER_MS, () => {
+      this.#holdsResends = false;
+      if (this.#unanswered.size > 0) this.#client = "silent";
+      // The client keeps its exchanges open until it has more messages.
+      else this.#askAhead();
+    });
+  }
+
+  #after(ms: number, step: () => void): void {
+    this.#timer = this.context.timers.after(ms, () => {
+      this.#timer = undefined;
+      step();
+      this.session.outbox.goOn();
+    });
+  }
+
+  /** Call it for every PUBCOMP, before it ends a delivery. */
+  onPubcomp(packetId: number): void {
+    if (!this.#unanswered.delete(packetId) || this.#client === "awaits second try") return;
+    const { outbox, lifetime } = this.session;
+    const entry = outbox.window.get(packetId);
+    if (entry === undefined || !this.#restored.delete(entry)) this.#client = "answers";
+    this.#advance();
+    this.#stopWaiting();
+    if (this.#unanswered.size === 0) {
+      lifetime.refusedReleases = 0;
+      this.#holdsResends = false;
+    } else if (this.#holdsResends) this.#awaitAnswer();
+    outbox.goOn();
+  }
+
+  #stopWaiting(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** @param hasEnded false if the broker is about to end the connection, as for a takeover or a stop */
+  detach(hasEnded: boolean): void {
+    const wasAsked = this.#client === "untried" && this.#unanswered.size > 0;
+    if (hasEnded && wasAsked && this.context.clock.monotonic() - this.#askedAt < ANSWER_MS) {
+      this.#countRefusal();
+    }
+    this.#stopWaiting();
+    this.#unanswered.clear();
+    this.#asked = this.#answered;
+    this.#client = "untried";
+    this.#holdsResends = false;
+  }
+
+  #countRefusal(): void {
+    const { lifetime, clientId } = this.session;
+    if (++lifetime.refusedReleases < MOST_REFUSALS) return;
+    this.context.log.warn(
+      "a client disconnects at a PUBREL that it does not know, and gets no more",
+      {
+        client: clientId,
+        unreleased: this.#restored.size,
+      },
+    );
+  }
+}
