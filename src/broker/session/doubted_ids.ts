@@ -163,6 +163,8 @@ export class DoubtedIds {
     const { window } = this.session.outbox;
     const ahead = window.size + (this.#countsHeldIds ? LIBMOSQUITTO.idsAhead : IDS_AHEAD);
     if (this.#asked - this.#used >= ahead) return;
+    // The wait for open exchanges is over, and the client gets its whole time to answer.
+    if (this.#unanswered.size === 0) this.#stopWaiting();
     for (const end = Math.min(this.#used + 2 * ahead, LAST_USUAL_ID); this.#asked < end;) {
       const id = this.#idOf(this.#asked++);
       if (window.get(id) === undefined) this.#release(id);
