@@ -1,7 +1,7 @@
 import { errorText } from "../../platform/log/log.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { type Provider, StorageFailure } from "../../storage/contract.ts";
-import { leaveStopNumbers } from "../../storage/database/start/stop_numbers.ts";
+import { ALL_ROWS_STORED, leaveStopNumbers } from "../../storage/database/start/stop_numbers.ts";
 import { ID_EPOCH } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
@@ -14,7 +14,6 @@ type Epoch = NoteOf<typeof ID_EPOCH>;
 
 const FIRST_EPOCH: Epoch = { epoch: 0, blocks: [], freshFrom: 0 };
 const TOPIC = "epoch";
-const STOP_NUMBER = "mqtt/epoch";
 
 /** The blocks of so many epochs are remembered. That leaves the clock as many others to choose from. */
 const REMEMBERED_EPOCHS = SPARE_BLOCKS / 2;
@@ -48,7 +47,7 @@ export class IdEpochs {
     );
     if (newest < 0) return;
     const numbers = await provider.readStopNumbers?.();
-    const stoppedIn = numbers?.get(STOP_NUMBER);
+    const stoppedIn = numbers?.get(ALL_ROWS_STORED);
     if (stoppedIn === 0 && !provider.rolledBack) return;
     const notes = await NoteStore.open(provider, ID_EPOCH).catch((error) => this.#failed(error));
     const last = this.#now = await notes?.read(TOPIC) ?? FIRST_EPOCH;
@@ -100,7 +99,7 @@ export class IdEpochs {
     if (all.some(({ link, openRows }) => link !== undefined || openRows?.isWritten === false)) {
       return;
     }
-    const error = await leaveStopNumbers(provider, new Map([[STOP_NUMBER, this.current]]));
+    const error = await leaveStopNumbers(provider, new Map([[ALL_ROWS_STORED, this.current]]));
     if (error === undefined) return;
     this.context.log.warn(
       "cannot store that the stop was clean; the next start takes it for a crash",

@@ -1,5 +1,6 @@
 import { behindLinks } from "../../platform/files.ts";
 import { ProviderLock } from "../opening/lock.ts";
+import { IN_USE_FILE } from "../snapshot/files/file_names.ts";
 import { DatabaseExport } from "./sides/database_export.ts";
 import { isFileDiskFailure } from "./steps/disk_failures.ts";
 import { NOTE_FILE } from "./steps/page_size_note.ts";
@@ -53,6 +54,8 @@ export async function sqliteToSnapshots(
       });
       const note = opened.pageSizeNote;
       if (note !== undefined && anythingMoved(outcome)) await draft.writeLine(NOTE_FILE, note);
+      // Snapshots have no stop numbers, so their start would take the source's last stop for clean.
+      if (anythingMoved(outcome) && opened.mayLackRows) await draft.writeLine(IN_USE_FILE, "");
       if (left.length > 0) report.note(`${from}: ${left.join(", ")} stay behind`);
       return { ...outcome, failed: outcome.failed + strays.length };
     });

@@ -52,7 +52,7 @@ export class SnapshotStore {
       const loader = new SnapshotLoader(this.provider, directory, this.log);
       const loaded = await loader.load(stores, restore);
       this.#lastStop = loaded.lastStop;
-      this.rolledBack = await directory.read(IN_USE_FILE) !== undefined;
+      this.rolledBack = (await directory.list()).includes(IN_USE_FILE);
       this.#lock = lock;
       return loaded;
     } catch (error) {

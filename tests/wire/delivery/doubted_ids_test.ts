@@ -1,6 +1,10 @@
 /** QoS 2 packet identifiers that a client still holds after the broker has forgotten them. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { LAST_USUAL_ID, SPARE_BLOCK_IDS } from "../../../src/broker/session/window.ts";
+import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
+import { IN_USE_FILE } from "../../../src/storage/snapshot/files/file_names.ts";
+import { RecordedReport, STAMP } from "../../storage/migrate/support.ts";
 import { durable, publishedTwice, subscribed } from "../../support/clients.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { Receiver } from "../../support/receiver.ts";
@@ -176,6 +180,19 @@ Deno.test("D8.60 a memory provider doubts the snapshots that a killed run has lo
   await house.crash();
   await house.restart();
   await getsNewOnes(house, device, "events/x");
+});
+
+Deno.test("D8.60 a move to snapshots passes on whether the last stop was clean", async () => {
+  await using house = await House.open(SQLITE);
+  using _device = await newDevice(house, "events/#");
+  const isDoubted = async (database) => {
+    await sqliteToSnapshots(database, `${database}.moved`, STAMP, new RecordedReport());
+    return existsSync(`${database}.moved/${IN_USE_FILE}`);
+  };
+  house.rows(`VACUUM INTO '${house.database}.killed'`);
+  await house.stop();
+  assert.equal(await isDoubted(`${house.database}.killed`), true);
+  assert.equal(await isDoubted(house.database), false);
 });
 
 overBoth("D8.61 clean stops bring no unknown PUBREL", {

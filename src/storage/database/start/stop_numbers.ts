@@ -14,6 +14,9 @@ import { textChecksum } from "../../hashes/fnv.ts";
 
 export const STOP_NUMBERS = "$saguin/stop-marks";
 
+/** The stop number which says that all in-flight rows of the MQTT sessions are stored. */
+export const ALL_ROWS_STORED = "mqtt/epoch";
+
 /** A stop has to wait for every queued write, even if each of them fails. */
 export const NUMBERS_AT_ONCE = 250;
 

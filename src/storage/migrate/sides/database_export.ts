@@ -11,7 +11,7 @@ import {
   type StorageImage,
   type StoreKind,
 } from "../../contract.ts";
-import { STOP_NUMBERS } from "../../database/start/stop_numbers.ts";
+import { ALL_ROWS_STORED, STOP_NUMBERS } from "../../database/start/stop_numbers.ts";
 import { sqliteCode } from "../../sqlite/errors/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
 import { withoutSessionCursors } from "../../sessions/readers.ts";
@@ -107,6 +107,13 @@ export class DatabaseExport implements StorageExport {
   /** Undefined for the default page size. */
   get pageSizeNote(): string | undefined {
     return pageSizeNote(this.database);
+  }
+
+  /** True if there are sessions, and the last run did not end with all their in-flight rows stored. */
+  get mayLackRows(): boolean {
+    if (!this.names.includes(LOG_FILE) || this.#count("sessions") === 0) return false;
+    return this.#current.prepare("SELECT 1 FROM positions WHERE channel = ? AND reader LIKE ?")
+      .get(STOP_NUMBERS, `% ${ALL_ROWS_STORED}`) === undefined;
   }
 
   /** Throws a StorageFailure if the file is unreadable or has an unsupported schema version. */
