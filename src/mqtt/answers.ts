@@ -145,14 +145,30 @@ export class OrderedAnswers implements PublishCallback {
     }
   }
 
-  /** Returns true if a publish is unanswered, and its payload is needed for comparing. */
-  awaitsAsOriginal(token: number): boolean {
-    return token >= this.#head && this.#originals[token & (this.#kinds.length - 1)] !== undefined;
+  isAnswered(token: number): boolean {
+    return token < this.#head;
   }
 
-  /** Call it if the payload of the latest publish is about to change. */
-  forgetLatest(): void {
-    if (this.#kept < this.#next) this.#forget((this.#next - 1) & (this.#kinds.length - 1));
+  /** Returns true if the repeats of a publish are compared with these very bytes. */
+  refersTo(token: number, payload: Uint8Array): boolean {
+    return this.#originals[token & (this.#kinds.length - 1)]?.payload === payload;
+  }
+
+  payloadCopied(token: number, copy: Uint8Array): void {
+    const slot = token & (this.#kinds.length - 1);
+    const original = this.#originals[slot];
+    if (original === undefined) return;
+    // A spread makes each publish measurably slower.
+    const { type, dup, qos, retain, topic, packetId, properties } = original;
+    this.#originals[slot] = { type, dup, qos, retain, topic, packetId, payload: copy, properties };
+  }
+
+  /** The repeats of this publish are no longer recognised. It must still be in the ring. */
+  forget(token: number): void {
+    const slot = token & (this.#kinds.length - 1);
+    if (this.#originals[slot] === undefined) return;
+    this.#originals[slot] = undefined;
+    this.#originalCount--;
   }
 
   /** Says that packets have arrived which the client may have sent before it had the next answers. */
@@ -210,17 +226,11 @@ export class OrderedAnswers implements PublishCallback {
       const stays = this.#keepsAnswered && this.#originals[slot] !== undefined &&
         this.#head - this.#kept <= MOST_KEPT && this.#keptBytes <= MOST_KEPT_BYTES;
       if (stays) return;
-      this.#forget(slot);
+      this.forget(this.#kept);
       this.#outcomes[slot] = undefined;
       this.#keptBytes -= this.#sizes[slot];
       this.#kept++;
     }
-  }
-
-  #forget(slot: number): void {
-    if (this.#originals[slot] === undefined) return;
-    this.#originals[slot] = undefined;
-    this.#originalCount--;
   }
 
   #grow(): void {

@@ -68,7 +68,7 @@ export class PacketInput {
   readonly #onError = this.#failed.bind(this);
   #uncount: (() => void) | undefined;
   #readHadBatch = false;
-  #readHadRelease = false;
+  #readWasLeftToAnswers = false;
   readonly #backlog: InputBacklog;
   /** Called once, when bytes arrive after everything that the client had sent was read. */
   afterPause: (() => void) | undefined;
@@ -108,12 +108,17 @@ export class PacketInput {
     return count;
   }
 
+  /** Says that nothing refers to a decoded payload any more, so the next read may overwrite it. */
+  release(payload: Uint8Array): void {
+    this.#decoder.release(payload);
+  }
+
   /**
    * Says that only the answers may still refer to a decoded payload. A later read may overwrite it
    * once they have no originals. Returns true if it may be overwritten at once.
    */
-  release(payload: Uint8Array): boolean {
-    this.#readHadRelease = true;
+  leaveToAnswers(payload: Uint8Array): boolean {
+    this.#readWasLeftToAnswers = true;
     return this.#decoder.release(payload);
   }
 
@@ -190,7 +195,7 @@ export class PacketInput {
     try {
       this.context.counters.bytesReceived += count;
       handler.bytesReceived += count;
-      this.#backlog.bytesArrived();
+      this.#backlog.bytesArrived(count);
       // The rest comes before decoding, which is the step that allocates memory.
       const restMs = memory.restAfter(count);
       const waiting = restMs > 0 ? this.#decodeAfter(restMs, count) : this.#decode(count);
@@ -202,7 +207,7 @@ export class PacketInput {
 
   async #decodeAfter(restMs: number, count: number): Promise<void> {
     const { pacing } = this.handler;
-    this.#backlog.exists = true;
+    this.#backlog.paused();
     pacing.busy = pacing.rest(restMs);
     await pacing.untilReady();
     // Connections that are closed for lack of memory must not enlarge their buffers any more.
@@ -227,7 +232,7 @@ export class PacketInput {
     const decoder = this.#decoder;
     while (handler.reading) {
       if (pacing.mustWait) {
-        this.#backlog.exists = true;
+        this.#backlog.paused();
         await pacing.untilReady();
       }
       if (!decoder.paused && count <= INPUT_BYTES.smallest) break;
@@ -251,9 +256,9 @@ export class PacketInput {
     const { handler, handler: { pacing, output } } = this;
     const decoder = this.#decoder;
     this.#judgeBacklog(count);
-    const held = decoder.holdsInput || this.#readHadRelease && this.answers.hasOriginals;
+    const held = decoder.holdsInput || this.#readWasLeftToAnswers && this.answers.hasOriginals;
     this.#input.used(count, held, this.#readHadBatch);
-    this.#readHadBatch = this.#readHadRelease = false;
+    this.#readHadBatch = this.#readWasLeftToAnswers = false;
     if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) {
       this.#countUnfinished(Math.max(count, decoder.carryBytes - carried));
     }
@@ -269,10 +274,10 @@ export class PacketInput {
   /** Decides after a read whether answered publishes stay for comparing with a repeat. */
   #judgeBacklog(count: number): void {
     const { answers } = this;
-    const backlog = this.#backlog;
-    backlog.exists ||= this.#input.isOutgrownBy(count) ||
-      this.#decoder.carryBytes > 0 && answers.outstanding > 0;
-    if (!backlog.exists || !answers.hasOriginals || memory.short) backlog.end();
+    if (!answers.hasOriginals || memory.short) return this.#backlog.end();
+    this.#backlog.readHandled(
+      this.#input.isOutgrownBy(count) || this.#decoder.carryBytes > 0 && answers.outstanding > 0,
+    );
   }
 
   async #readAfter(waiting: Promise<void> | undefined): Promise<void> {

@@ -57,7 +57,7 @@ const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "intern
 export interface Requester extends ClientLink {
   readonly open: boolean;
   readonly dialect: Dialect;
-  readonly input: Pick<PacketInput, "release" | "afterPause" | "following">;
+  readonly input: Pick<PacketInput, "release" | "leaveToAnswers" | "afterPause" | "following">;
   readonly output: OutputQueue;
   closeForResend(): void;
 }
@@ -238,9 +238,7 @@ export class Requests {
       if (isOnWillTopic) this.broker.clients.publishedOnWillTopic(session);
       else this.broker.clients.publishedBirth(will!);
     }
-    if (payloadFree && !this.answers.awaitsAsOriginal(token)) {
-      if (this.link.input.release(request.payload)) this.answers.forgetLatest();
-    }
+    if (payloadFree) this.#freePayload(request, token);
     // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its
     // publishes. Waiting for a PUBREL would deadlock, so read one Receive Maximum of publishes at a
     // time.
@@ -250,6 +248,13 @@ export class Requests {
       pacing.busy = (pacing.busy ?? pacing.allAnswered()).finally(reservation.release);
     }
     return !pacing.mustWait && !this.#mayBeLong();
+  }
+
+  /** A payload stays for comparing with a repeat, but an answered one keeps no page from the pool. */
+  #freePayload({ payload }: PublishPacket, token: number): void {
+    const { answers, link: { input } } = this;
+    if (!answers.refersTo(token, payload)) input.release(payload);
+    else if (answers.isAnswered(token) && input.leaveToAnswers(payload)) answers.forget(token);
   }
 
   /** Only a connection that can use the direct way spends memory on it. A saguin's bridge cannot. */

@@ -142,6 +142,7 @@ function redirect(
     ...{ promised, waitsForRoom, retrying, reached, silentAtQos0, user, address, joint },
     // The certificate is a write, so its birth gains nothing on the direct way.
     pace: undefined,
+    payloadCopied: undefined,
     orderKey: callback.orderKey,
     isAmqp: callback.isAmqp,
     withheld: callback.withheld,

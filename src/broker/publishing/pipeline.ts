@@ -78,6 +78,8 @@ export interface PublishCallback {
   readonly address?: string;
   /** Set by an MQTT client's own connection, whose publishes may take the direct way. */
   readonly pace?: PublisherPace | undefined;
+  /** Gives the copy of the payload that a publish on the direct way keeps in place of the request's. */
+  readonly payloadCopied?: ((token: number, copy: Uint8Array) => void) | undefined;
   /** Set once a publish of this connection has been left unanswered. */
   readonly withheld?: UnansweredPublishes | undefined;
   /** Set if the publish is stored together with its neighbours, or not at all. */

@@ -1,14 +1,7 @@
 /** A device that repeats an unanswered publish on the same connection, as ESP-IDF does every second. */
 import assert from "node:assert/strict";
 import { Reason } from "../../../src/broker/refusals/reason.ts";
-import {
-  durable,
-  nothingMore,
-  pinged,
-  subscribed,
-  taken,
-  takenAll,
-} from "../../support/clients.ts";
+import { durable, nothingMore, pinged, subscribed, takenAll } from "../../support/clients.ts";
 import { House, type HouseOptions, overBoth, text } from "../../support/house.ts";
 import { encodePublish, join, type PublishOptions } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
@@ -158,11 +151,14 @@ Deno.test("D5.26 a repeat is delivered once while its original waits for a subsc
   await using house = await open({ broker: "session: {store_after: 50ms}" });
   using reader = await readerOf(house, "plain");
   using device = await house.client();
-  const first = { ...READING, topic: "plain" };
-  await sent(house, device, first, { ...first, dup: true });
-  await taken(reader, "plain");
-  await acknowledged(device, 7, 7);
-  await nothingMore(reader);
+  // A large packet is assembled in a page of the pool, which the next one may get.
+  for (const size of [1, 40_000, 40_000]) {
+    const [a, b] = ["a", "b"].map((letter) => letter.repeat(size));
+    const plain = (payload: string, dup: boolean) => ({ ...READING, topic: "plain", payload, dup });
+    await sent(house, device, plain(a, false), plain(b, true), plain(a, true));
+    await getsOnly(reader, a, b);
+    await acknowledged(device, 7, 7, 7);
+  }
 });
 
 Deno.test("D5.26 a repeat is recognised if it waits in the socket until its original is answered", async () => {

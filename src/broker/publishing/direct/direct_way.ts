@@ -72,6 +72,7 @@ export class DirectWay {
       this.context.counters.storeAfter.add("stored");
       return false;
     }
+    callback.payloadCopied?.(token, publication.message.payload);
     this.waiting.add(publication, this.#waitMs!);
     broadcast.deliver(publication.message, live);
     for (const group of accepted.groups) group.offer(publication.message, false);
