@@ -323,7 +323,11 @@ export class Broker {
       this.#deps,
     );
     await restoration.load();
-    await this.sessions.epochs.start(this.#sessionProvider, this.sessions.values());
+    await this.sessions.epochs.start(
+      this.#sessionProvider,
+      this.configuration.storage,
+      this.sessions.values(),
+    );
     this.context.subscriberLosses.restored(this.sessions.values(), this.shares.values());
     this.context.readerLosses.restored(storedReaders(this.#deps.appendChannels));
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);

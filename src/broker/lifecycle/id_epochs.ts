@@ -1,10 +1,11 @@
-import { errorText } from "../../platform/log/log.ts";
+import type { Configuration } from "../../config/configuration.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { type Provider, StorageFailure } from "../../storage/contract.ts";
+import { failureOfWrite, type Provider } from "../../storage/contract.ts";
 import { ALL_ROWS_STORED, leaveStopNumbers } from "../../storage/database/start/stop_numbers.ts";
 import { ID_EPOCH } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
+import { hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import type { Context } from "../context.ts";
 import { DoubtedIds } from "../session/doubted_ids.ts";
 import type { Session } from "../session/session.ts";
@@ -39,18 +40,23 @@ export class IdEpochs {
    * Call it with the restored sessions, before `sweepPositions` and before any client connects.
    * @throws StorageFailure if a read fails
    */
-  async start(provider: Provider, sessions: Iterable<Session>): Promise<void> {
+  async start(
+    provider: Provider,
+    storage: Configuration["storage"],
+    sessions: Iterable<Session>,
+  ): Promise<void> {
     this.#provider = provider;
+    if (hasEarlierStore(provider, storage, ID_EPOCH.store)) {
+      this.#now = await (await NoteStore.open(provider, ID_EPOCH)).read(TOPIC) ?? FIRST_EPOCH;
+    }
+    const last = this.#now;
     const newest = durable(sessions).reduce(
-      (most, each) => Math.max(most, each.lifetime.epoch),
+      (most, { lifetime }) => Math.max(most, lifetime.epoch),
       -1,
     );
     if (newest < 0) return;
     const numbers = await provider.readStopNumbers?.();
     const stoppedIn = numbers?.get(ALL_ROWS_STORED);
-    if (stoppedIn === 0 && !provider.rolledBack) return;
-    const notes = await NoteStore.open(provider, ID_EPOCH).catch((error) => this.#failed(error));
-    const last = this.#now = await notes?.read(TOPIC) ?? FIRST_EPOCH;
     const lacksHistory = provider.rolledBack || Math.max(newest, stoppedIn ?? 0) > last.epoch;
     // A memory provider has no stop numbers. It stores all rows at a stop, or is rolled back.
     if (!lacksHistory && (numbers === undefined || stoppedIn === last.epoch)) return;
@@ -58,20 +64,21 @@ export class IdEpochs {
     const blocks = [...last.blocks, this.#blockBeside(last.blocks)].slice(-REMEMBERED_EPOCHS);
     const freshFrom = lacksHistory ? epoch : Math.max(last.freshFrom, epoch - REMEMBERED_EPOCHS);
     this.#now = { epoch, blocks, freshFrom };
-    try {
-      await notes?.writeWithReserve(TOPIC, this.#now, this.context.clock.wall());
-      await provider.flush?.();
-    } catch (error) {
-      this.#failed(error);
-    }
-  }
-
-  #failed(error: unknown): undefined {
-    if (!(error instanceof StorageFailure)) throw error;
+    const failure = await failureOfWrite(this.#store(provider));
+    if (failure === undefined) return;
     this.#isStored = false;
     this.context.log.warn("cannot store which packet identifiers this run uses", {
-      error: errorText(error),
+      provider: provider.name,
+      error: failure.message,
     });
+  }
+
+  async #store(provider: Provider): Promise<void> {
+    const notes = await NoteStore.open(provider, ID_EPOCH);
+    const written = notes.writeWithReserve(TOPIC, this.#now, this.context.clock.wall());
+    provider.hurry?.();
+    await written;
+    await provider.flush?.();
   }
 
   /** The clock chooses, so that two starts on copies of the same data are unlikely to take one block. */

@@ -6,6 +6,7 @@ import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapsh
 import { IN_USE_FILE } from "../../../src/storage/snapshot/files/file_names.ts";
 import { RecordedReport, STAMP } from "../../storage/migrate/support.ts";
 import { durable, publishedTwice, subscribed } from "../../support/clients.ts";
+import { openDatabase } from "../../support/database.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { Receiver } from "../../support/receiver.ts";
 
@@ -168,6 +169,24 @@ Deno.test("D8.60 a stop that could not store a row is no clean stop", async () =
   assert.equal(device.held.size, 1);
   await house.restart();
   await getsNewOnes(house, device, "state/x");
+});
+
+Deno.test("D8.60 a lost note of the epoch costs no message", async () => {
+  await using first = await House.open(SQLITE);
+  using device = await newDevice(first, "events/#");
+  await using second = await first.killed();
+  await device.connect(second);
+  await using third = await second.killed();
+  await holdsThree(second, device, "events/x");
+  await device.connect(third);
+  await third.stop();
+  {
+    using database = openDatabase(third.database);
+    database.exec("DELETE FROM latest_values WHERE channel = '$saguin/packet-ids'");
+  }
+  await third.restart();
+  await getsNewOnes(third, device, "events/x");
+  assert.ok(device.unknown > 0);
 });
 
 Deno.test("D8.60 a memory provider doubts the snapshots that a killed run has loaded", async () => {
