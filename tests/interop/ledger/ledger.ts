@@ -97,7 +97,8 @@ export class Destination {
     const isState = stream.area.kind === "latest";
     const newest = this.#newest.get(stream);
     const repeated = this.arrived.has(message);
-    if (repeated && terms.once && stream.qos === 2 && !stream.bridged && !isState) {
+    const mayRepeat = stream.bridged || isState || ledger.isBeforeRollback(message);
+    if (repeated && terms.once && stream.qos === 2 && !mayRepeat) {
       fail("received a QoS 2 message twice");
     }
     if (newest === undefined || newest.id < message.id) this.#newest.set(stream, message);
@@ -182,6 +183,21 @@ export class Ledger {
   settled = 0;
   /** For each full disk, the ids of the messages that the broker may have handled during it. */
   readonly fullDisks: { from: number; below: number }[] = [];
+  /** How many messages had been published when the stored data last went back. */
+  #rolledBackAt = 0;
+
+  /** Records that the stored data went back. Nobody is owed a message after the first `kept`. */
+  rollBack(kept: number): void {
+    for (const message of this.messages.slice(kept)) {
+      if (message.state === "acknowledged") message.state = "sent";
+    }
+    this.#rolledBackAt = this.messages.length;
+  }
+
+  /** The broker may have forgotten that it delivered such a message, and under which identifier. */
+  isBeforeRollback({ id }: Message): boolean {
+    return id <= this.#rolledBackAt;
+  }
 
   mayMeetFullDisk({ id }: Message): boolean {
     return this.fullDisks.some(({ from, below }) => id >= from && id < below);

@@ -233,6 +233,13 @@ export class Run implements AsyncDisposable {
     return drawn.map((stream) => this.#send(stream, padding));
   }
 
+  /** Publishes so many messages on each QoS 2 stream in turn, and waits for nothing. */
+  publishAtQos2(count: number): Message[] {
+    const streams = [...this.streams.keys()].filter(({ qos }) => qos === 2);
+    this.ledger.step(`publish ${count} on each QoS 2 stream, from #${this.ledger.nextId}`);
+    return Array.from({ length: count }, () => streams.map((stream) => this.#send(stream))).flat();
+  }
+
   /**
    * Publishes and waits for the answers. A full store answers some clients by ending or blocking
    * their connection, and the wait ends with that too.

@@ -8,6 +8,7 @@ import { openDatabase } from "../../support/database.ts";
 import { patient } from "../../support/wait.ts";
 import { Cable } from "../postgresql/support/cable.ts";
 import { PASSWORD, type PostgresServer } from "../postgresql/support/server.ts";
+import { dump, restore } from "../postgresql/support/stored.ts";
 
 export type Kind = "sqlite" | "postgresql" | "snapshots";
 
@@ -77,6 +78,20 @@ export class Store implements AsyncDisposable {
     this.kind = to;
     this.#name = this.server.schema();
     await this.#command(...source, this.#operand, ...options, ...this.#options);
+  }
+
+  /** Makes a backup while the broker runs. Returns a function that restores it once that has stopped. */
+  async backUp(): Promise<() => Promise<void>> {
+    if (this.kind === "postgresql") {
+      const sql = new TextEncoder().encode(await dump(this.server, this.#name));
+      return async () => {
+        await this.server.sql("public", `DROP SCHEMA ${this.#name} CASCADE`);
+        await restore(this.server, sql);
+      };
+    }
+    const copy = `${this.#disk}/${this.server.schema()}.backup`;
+    await this.#command("--backup", this.#path, copy);
+    return () => this.#command("--restore", copy, this.#path);
   }
 
   /** @throws AssertionError with the findings of `--check-storage` */

@@ -31,9 +31,29 @@ export function makeImage(image: string): void {
   run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
 }
 
-/** Freezes the broker, and copies what has reached its card. The caller then kills the broker. */
-export async function copyAtCut(broker: BrokerProcess, image: string, copy: string): Promise<void> {
+async function freeze(broker: BrokerProcess): Promise<void> {
   broker.signal("SIGSTOP");
   await until("the broker to freeze", () => isFrozen(broker.pid));
+}
+
+/** Freezes the broker, and copies what has reached its card. The caller then kills the broker. */
+export async function copyAtCut(broker: BrokerProcess, image: string, copy: string): Promise<void> {
+  await freeze(broker);
   run("cp", "--sparse=always", image, copy);
+}
+
+/**
+ * Imitates a cut without an image. Returns a function that puts the files of a killed broker back as
+ * they are now, as if no later write had reached the card.
+ */
+export async function lastFlush(broker: BrokerProcess, database: string): Promise<() => void> {
+  await freeze(broker);
+  const files = [database, `${database}-wal`].map((path) =>
+    [path, Deno.readFileSync(path)] as const
+  );
+  broker.signal("SIGCONT");
+  return () => {
+    Deno.removeSync(`${database}-shm`);
+    for (const [path, bytes] of files) Deno.writeFileSync(path, bytes);
+  };
 }

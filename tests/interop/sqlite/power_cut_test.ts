@@ -13,9 +13,13 @@ import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { afterEachWay, withEverybody } from "../ledger/faults/each_way.ts";
 import { checkEndsOnNewest, commandAfterBacklog } from "../ledger/faults/newest.ts";
+import { rollback } from "../ledger/faults/rollback.ts";
+import { append } from "../ledger/features/append.ts";
 import { defaults as defaultsLine } from "../ledger/features/defaults.ts";
+import { holders } from "../ledger/features/holders.ts";
 import { ordinaryDay } from "../ledger/features/ordinary_day.ts";
 import { storeAfter } from "../ledger/features/store_after.ts";
+import { topics } from "../ledger/features/topics.ts";
 import type { Fault } from "../ledger/plan.ts";
 import { playOn } from "../ledger/play.ts";
 import type { Run } from "../ledger/run.ts";
@@ -231,6 +235,38 @@ async function cutOrdinaryDay(
   console.log(await playOn({ seed, provider: "sqlite", features, faults }, store));
 }
 
+/** Cuts the power twice, while QoS 2 readers hold identifiers whose rows have not reached the card. */
+async function cutHeldIds(seed: number, folder: string) {
+  let image = `${folder}/card.img`;
+  makeImage(image);
+  using cards = new DisposableStack();
+  let card = cards.use(mounted(image));
+  const store = {
+    kind: "sqlite",
+    get provider() {
+      const keys = { acknowledge: "committed", flush_interval: "1s" };
+      return { type: "sqlite", file_path: card.database, ...keys };
+    },
+    rows(sql: string) {
+      using database = openDatabase(card.database, { readOnly: true });
+      return database.prepare(sql).all().map((row) => Object.values(row));
+    },
+    check: async () => assert.equal((await runToEnd(["--check-storage", card.database])).code, 0),
+  };
+  const powerCut = rollback("power cut", async (run) => {
+    await sleep(1_000 + MAY_LOSE_MS);
+    return async () => {
+      const copy = `${image}.copy`;
+      await copyAtCut(run.broker, image, copy);
+      await run.kill();
+      card = cards.use(mounted(image = copy));
+    };
+  });
+  const features = [topics, append, holders, ...defaultsOf(seed) ? [defaultsLine] : []];
+  const faults = [powerCut, powerCut];
+  console.log(await playOn({ seed, provider: "sqlite", features, faults }, store));
+}
+
 async function inRounds(play: (folder: string) => Promise<void>): Promise<void> {
   for (let round = 0; round < CAMPAIGN; round++) {
     const folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-cut-" });
@@ -280,3 +316,12 @@ for (
     },
   );
 }
+
+Deno.test(
+  "D8.60 readers that hold identifiers which a power cut took get every later message once",
+  { ignore: CAMPAIGN === 1 },
+  async () => {
+    let { seed } = seeded("power cut with held identifiers");
+    await inRounds((folder) => cutHeldIds(seed++, folder));
+  },
+);

@@ -35,6 +35,8 @@ export class MqttReader extends MqttClient implements Consumer {
   /** The payload of each packet identifier that waits for its PUBREL. */
   readonly #unreleased = new Map<number, string>();
   #withheld: (() => void)[] = [];
+  /** How many PUBRELs came for an identifier that it did not hold. */
+  unknownPubrels = 0;
 
   constructor(run: Run, readonly reading: ReaderOptions) {
     super(run, reading);
@@ -43,11 +45,21 @@ export class MqttReader extends MqttClient implements Consumer {
 
   /** An identifier without its PUBREL costs a message whenever the broker next uses it. */
   async #checkReleased(): Promise<void> {
-    if (!this.wanted || await this.run.reaches(() => this.#unreleased.size === 0)) return;
     const { ledger } = this.run;
-    for (const payload of this.#unreleased.values()) {
-      ledger.fail(`${this.name} never got a PUBREL`, ledger.find(payload));
-    }
+    const owed = () =>
+      [...this.#unreleased.values()].map((payload) => ledger.find(payload))
+        .filter((message) => message === undefined || this.isOwedPubrel(message));
+    if (!this.wanted || await this.run.reaches(() => owed().length === 0)) return;
+    for (const message of owed()) ledger.fail(`${this.name} never got a PUBREL`, message);
+  }
+
+  protected isOwedPubrel(message: Message): boolean {
+    return !this.run.ledger.isBeforeRollback(message);
+  }
+
+  /** The packet identifiers that wait for their PUBREL. */
+  get held(): number[] {
+    return [...this.#unreleased.keys()];
   }
 
   behave(behaviour: Behaviour): void {
@@ -81,7 +93,7 @@ export class MqttReader extends MqttClient implements Consumer {
     else if (packet.type === "publish") this.#published(packet);
     else if (packet.type === "pubrel") {
       const { packetId } = packet;
-      this.#unreleased.delete(packetId);
+      if (!this.#unreleased.delete(packetId)) this.unknownPubrels++;
       this.answer(() => this.write(encodePubcomp({ packetId })), this.behaviour !== "prompt");
     }
   }
