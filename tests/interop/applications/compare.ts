@@ -8,7 +8,7 @@ import { WornCard } from "../../support/worn_card.ts";
 import { Barrier } from "./barrier.ts";
 import { type Broker, startMosquitto, startSaguin, writeCertificates } from "./brokers.ts";
 import type { Client } from "./clients.ts";
-import { Driver } from "./driver.ts";
+import { build, Driver } from "./driver.ts";
 import { type Arrival, Run, type Topics, type Variant } from "./run.ts";
 import { type Scenario, SCENARIOS } from "./scenarios.ts";
 
@@ -143,11 +143,6 @@ async function compareIn(
     `${transport}, level ${level}, QoS ${qos}: ${message}`
   );
   assert.ok(faults.length === 0, `\n${faults.sort().join("\n")}`);
-}
-
-async function build([program, ...args]: readonly string[], cwd: string): Promise<void> {
-  const { success, stderr } = await new Deno.Command(program, { args, cwd }).output();
-  assert.ok(success, new TextDecoder().decode(stderr));
 }
 
 /** Runs one step for each scenario. */

@@ -14,9 +14,16 @@
  * The user is `device`, with the password in MQTT_PASSWORD. The working directory has `ca.pem`, and
  * the Unix socket `PORT.sock`.
  */
+import assert from "node:assert/strict";
 import { TextLineStream } from "../lines.ts";
 
 const KEPT_LINES = 20;
+
+/** Compiles a driver in the directory in which it will run. */
+export async function build([program, ...args]: readonly string[], cwd: string): Promise<void> {
+  const { success, stderr } = await new Deno.Command(program, { args, cwd }).output();
+  assert.ok(success, new TextDecoder().decode(stderr));
+}
 
 export class Driver {
   /** The last lines that were no events, for the report of a failure. */
