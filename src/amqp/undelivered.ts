@@ -8,6 +8,9 @@ import type { Provider } from "../storage/contract.ts";
 import { leaveStopNumbers } from "../storage/database/start/stop_numbers.ts";
 import type { VirtualHosts } from "./hosts/hosts.ts";
 
+/** A stop does not wait longer for a database, since nothing is lost without the numbers. */
+const WRITE_MS = 10_000;
+
 /** Undefined for a memory provider. */
 export type StopNumbers = ReadonlyMap<string, number> | undefined;
 
@@ -39,7 +42,7 @@ export async function markUndelivered(hosts: VirtualHosts, home: Provider): Prom
 }
 
 async function write(provider: Provider, numbers: Map<string, number>, log: Log): Promise<void> {
-  const error = await leaveStopNumbers(provider, numbers);
+  const error = await leaveStopNumbers(provider, numbers, WRITE_MS);
   if (error === undefined) return;
   log.warn("cannot store which AMQP messages were never delivered; they count as redelivered", {
     provider: provider.name,

@@ -16,6 +16,9 @@ type Epoch = NoteOf<typeof ID_EPOCH>;
 const FIRST_EPOCH: Epoch = { epoch: 0, blocks: [], freshFrom: 0 };
 const TOPIC = "epoch";
 
+/** A stop does not wait longer, since a missing stop number costs only some PUBRELs. */
+const STOP_WRITE_MS = 2_000;
+
 /** The blocks of so many epochs are remembered. That leaves the clock as many others to choose from. */
 const REMEMBERED_EPOCHS = SPARE_BLOCKS / 2;
 
@@ -106,7 +109,11 @@ export class IdEpochs {
     if (all.some(({ link, openRows }) => link !== undefined || openRows?.isWritten === false)) {
       return;
     }
-    const error = await leaveStopNumbers(provider, new Map([[ALL_ROWS_STORED, this.current]]));
+    const error = await leaveStopNumbers(
+      provider,
+      new Map([[ALL_ROWS_STORED, this.current]]),
+      STOP_WRITE_MS,
+    );
     if (error === undefined) return;
     this.context.log.warn(
       "cannot store that the stop was clean; the next start takes it for a crash",

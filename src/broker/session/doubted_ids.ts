@@ -1,15 +1,16 @@
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
+import { RestoredReleases } from "./restored_releases.ts";
 import type { Session } from "./session.ts";
-import { LAST_USUAL_ID, packetIdOf, SPARE_BLOCK_IDS, type WindowEntry } from "./window.ts";
+import { LAST_USUAL_ID, packetIdOf, SPARE_BLOCK_IDS } from "./window.ts";
 
-/** After so many disconnects in a row, a client gets no PUBREL that it may not know. */
+/** After so many connections in a row that ended without an answer, a client gets no more of these PUBRELs. */
 const MOST_REFUSALS = 2;
-/** The time in which a client answers a PUBREL, or disconnects because of it. */
+/** Stands in place of that count once restored PUBRELs were given up, which takes better evidence. */
+const PROVEN_REFUSAL = 3;
+/** Messages wait so long for the answer to a PUBREL. */
 const ANSWER_MS = 5_000;
-/** A client that had given up before its CONNACK is gone by then, so that it is not blamed twice. */
-const SECOND_TRY_MS = 1_000;
 /** At least so many identifiers are released ahead of their use, beyond those that fill the window. */
 const IDS_AHEAD = 32;
 /**
@@ -42,8 +43,7 @@ interface SpareBlock {
  * ```
  *
  * Some clients disconnect at a PUBREL that they do not know, and some ignore it. Both get the block
- * again and again instead. A client may also not know a PUBREL that a start has restored, because it
- * has answered it already.
+ * again and again instead.
  */
 export class DoubtedIds {
   /** The identifier of turn 0. */
@@ -54,26 +54,26 @@ export class DoubtedIds {
   #usedOfBlock = 0;
   /** These were in flight when their turn came, so they got no PUBREL and stay unused. */
   readonly #passed = new Set<number>();
-  readonly #restored: Set<WindowEntry>;
+  readonly restored: RestoredReleases;
 
   // These belong to the current connection.
   readonly #unanswered = new Set<number>();
-  #askedAt = 0;
   #timer: Timer | undefined;
-  #client: "untried" | "awaits second try" | "answers" | "silent" = "untried";
-  #holdsResends = false;
+  #client: "untried" | "answers" | "silent" = "untried";
 
   constructor(
     private readonly session: Session,
     private readonly block: SpareBlock,
     private readonly context: Context,
   ) {
-    this.#restored = new Set(
-      session.outbox.window.entries().filter(({ state, packetId }) =>
-        state === "released" &&
-        (packetId < block.firstId || packetId >= block.firstId + SPARE_BLOCK_IDS)
-      ),
+    // An identifier of the block comes again, so its PUBREL is never given up.
+    const released = session.outbox.window.entries().filter(({ state, packetId }) =>
+      state === "released" &&
+      (packetId < block.firstId || packetId >= block.firstId + SPARE_BLOCK_IDS)
     );
+    const isProven = session.lifetime.refusedReleases === PROVEN_REFUSAL;
+    const first = isProven ? "given up" : this.#isRefused ? "doubting" : "trusting";
+    this.restored = new RestoredReleases(released, first, session, context);
   }
 
   get #isRefused(): boolean {
@@ -84,44 +84,14 @@ export class DoubtedIds {
     return this.session.outbox.window.receiveMaximum === LIBMOSQUITTO.receiveMaximum;
   }
 
-  /** True while the resends must wait, so that they follow the restored PUBRELs. */
-  get holdsResends(): boolean {
-    return this.#holdsResends;
-  }
-
-  /** Call it for each new connection, before anything is resent. */
-  attach(): void {
-    if (this.session.lifetime.refusedReleases !== MOST_REFUSALS - 1) return;
-    this.#client = "awaits second try";
-    this.#after(SECOND_TRY_MS, () => {
-      this.#client = "untried";
-      for (const packetId of this.#unanswered) this.#release(packetId);
-      if (this.#holdsResends) this.#awaitAnswer();
-    });
-  }
-
-  /** Repeats the PUBREL of an earlier connection. Returns false if the entry must end without it. */
-  releaseAgain(entry: WindowEntry): boolean {
-    const { packetId } = entry;
-    if (!this.#restored.has(entry)) this.session.link!.release(packetId);
-    else if (this.#isRefused) return !this.#restored.delete(entry);
-    else if (this.#client !== "awaits second try") this.#release(packetId);
-    else {
-      this.#unanswered.add(packetId);
-      this.#holdsResends = true;
-    }
-    return true;
-  }
-
   /**
    * Returns true if `take` has an identifier. Otherwise it sees to one, and wakes the outbox then.
    * @param offset that of the message which needs it
    */
   prepare(offset: Offset): boolean {
     this.#first ??= packetIdOf(Math.floor(offset) + (this.#countsHeldIds ? 0 : LIKELY_HELD_IDS));
-    if (this.#holdsResends) return false;
+    if (this.restored.holdsOthers) return false;
     if (this.#isRefused || this.#freeId() !== undefined) return true;
-    if (this.#client === "awaits second try") return false;
     // A client that disconnects may forget its open exchanges, and then refuse their PUBRELs too.
     if (this.#client === "answers" || !this.session.outbox.window.hasOpenQos2) this.#askAhead();
     if (this.#client !== "silent") this.#awaitAnswer();
@@ -167,16 +137,13 @@ export class DoubtedIds {
     if (this.#unanswered.size === 0) this.#stopWaiting();
     for (const end = Math.min(this.#used + 2 * ahead, LAST_USUAL_ID); this.#asked < end;) {
       const id = this.#idOf(this.#asked++);
-      if (window.get(id) === undefined) this.#release(id);
-      else this.#passed.add(id);
+      if (window.get(id) !== undefined) this.#passed.add(id);
+      else {
+        this.#unanswered.add(id);
+        this.session.link!.release(id);
+      }
     }
     this.#advance();
-  }
-
-  #release(packetId: number): void {
-    this.#unanswered.add(packetId);
-    this.#askedAt = this.context.clock.monotonic();
-    this.session.link!.release(packetId);
   }
 
   #advance(): void {
@@ -186,36 +153,13 @@ export class DoubtedIds {
   }
 
   #awaitAnswer(): void {
-    if (this.#timer !== undefined) return;
-    this.#after(ANSWER_MS, () => {
-      this.#holdsResends = false;
+    this.#timer ??= this.context.timers.after(ANSWER_MS, () => {
+      this.#timer = undefined;
       if (this.#unanswered.size > 0) this.#client = "silent";
       // The client keeps its exchanges open until it has more messages.
       else this.#askAhead();
+      this.session.outbox.roomMade();
     });
-  }
-
-  #after(ms: number, step: () => void): void {
-    this.#timer = this.context.timers.after(ms, () => {
-      this.#timer = undefined;
-      step();
-      this.session.outbox.goOn();
-    });
-  }
-
-  /** Call it for every PUBCOMP, before it ends a delivery. */
-  onPubcomp(packetId: number): void {
-    if (!this.#unanswered.delete(packetId) || this.#client === "awaits second try") return;
-    const { outbox, lifetime } = this.session;
-    const entry = outbox.window.get(packetId);
-    if (entry === undefined || !this.#restored.delete(entry)) this.#client = "answers";
-    this.#advance();
-    this.#stopWaiting();
-    if (this.#unanswered.size === 0) {
-      lifetime.refusedReleases = 0;
-      this.#holdsResends = false;
-    } else if (this.#holdsResends) this.#awaitAnswer();
-    outbox.goOn();
   }
 
   #stopWaiting(): void {
@@ -223,28 +167,31 @@ export class DoubtedIds {
     this.#timer = undefined;
   }
 
+  onPubcomp(packetId: number): void {
+    if (!this.#unanswered.delete(packetId)) return;
+    this.#client = "answers";
+    this.session.lifetime.refusedReleases = 0;
+    this.#advance();
+    this.#stopWaiting();
+    this.session.outbox.roomMade();
+  }
+
   /** @param hasEnded false if the broker is about to end the connection, as for a takeover or a stop */
   detach(hasEnded: boolean): void {
-    const wasAsked = this.#client === "untried" && this.#unanswered.size > 0;
-    if (hasEnded && wasAsked && this.context.clock.monotonic() - this.#askedAt < ANSWER_MS) {
-      this.#countRefusal();
+    const { lifetime, clientId } = this.session;
+    this.restored.detach(hasEnded);
+    if (this.restored.isGivenUp) lifetime.refusedReleases = PROVEN_REFUSAL;
+    else if (hasEnded && this.#client !== "answers" && this.#unanswered.size > 0) {
+      if (++lifetime.refusedReleases === MOST_REFUSALS) {
+        this.context.log.warn(
+          "a client does not answer PUBRELs that it does not know, and gets no more",
+          { client: clientId },
+        );
+      }
     }
     this.#stopWaiting();
     this.#unanswered.clear();
     this.#asked = this.#answered;
     this.#client = "untried";
-    this.#holdsResends = false;
-  }
-
-  #countRefusal(): void {
-    const { lifetime, clientId } = this.session;
-    if (++lifetime.refusedReleases < MOST_REFUSALS) return;
-    this.context.log.warn(
-      "a client disconnects at a PUBREL that it does not know, and gets no more",
-      {
-        client: clientId,
-        unreleased: this.#restored.size,
-      },
-    );
   }
 }

@@ -44,7 +44,7 @@ export class Lifetime {
   login: Login | undefined;
   /** The epoch of `IdEpochs` in which the session began. */
   epoch = 0;
-  /** How often in a row the client has disconnected at a PUBREL that it may not have known. */
+  /** How many connections in a row have ended without an answer to the PUBRELs of `DoubtedIds`. */
   refusedReleases = 0;
   /** True if the session is stored only so that its Will survives a broker crash. */
   willStored = false;

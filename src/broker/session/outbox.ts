@@ -449,6 +449,7 @@ export class Outbox implements BurstReader {
     this.doubted?.onPubcomp(packetId);
     const entry = this.window.get(packetId);
     if (entry === undefined || !entry.inFlight || entry.qos !== 2 || entry.state === "sent") return;
+    this.doubted?.restored.completed(entry);
     this.#finish(entry);
   }
 
@@ -482,7 +483,7 @@ export class Outbox implements BurstReader {
    */
   resume(link: ClientLink, keeps: (entry: WindowEntry) => boolean): void {
     this.attach(link);
-    this.doubted?.attach();
+    this.doubted?.restored.attach();
     this.#resends = [];
     for (const entry of this.window.entries()) {
       if (entry.state === "storing") continue;
@@ -502,13 +503,13 @@ export class Outbox implements BurstReader {
 
   #releaseAgain(entry: WindowEntry, link: ClientLink): void {
     if (this.doubted === undefined) return link.release(entry.packetId);
-    if (this.doubted.releaseAgain(entry)) return;
+    if (this.doubted.restored.releaseAgain(entry)) return;
     this.window.remove(entry);
     entry.source.acknowledged?.(entry);
   }
 
   #resendSome(): void {
-    if (this.doubted?.holdsResends) return;
+    if (this.doubted?.restored.holdsOthers) return;
     while (this.#resends?.length && this.#link !== undefined && this.window.mayResend) {
       const entry = this.#resends.pop()!;
       if (this.window.get(entry.packetId) !== entry) continue;

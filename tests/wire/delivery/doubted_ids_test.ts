@@ -12,7 +12,8 @@ import { Receiver } from "../../support/receiver.ts";
 
 const CHANNELS = "events: {type: append}\nstate: {type: latest}";
 const SQLITE = { provider: "sqlite", channels: CHANNELS };
-const GIVEN_UP = "a client disconnects at a PUBREL that it does not know, and gets no more";
+const GIVEN_UP = "a client does not answer PUBRELs that it does not know, and gets no more";
+const ENDED = "ended QoS 2 exchanges at whose PUBREL a client keeps disconnecting";
 
 /** A durable subscriber. `atUnknown` is what it does at a PUBREL that it does not know. */
 class Device extends Receiver {
@@ -44,7 +45,7 @@ class Device extends Receiver {
           await this.reconnect();
           this.disconnects++;
           assert.ok(this.disconnects < 5, "the device keeps disconnecting");
-          await this.house.time.pass(1_000);
+          await this.house.time.pass(250);
           idle = -1;
           break;
         }
@@ -318,29 +319,77 @@ async function killedBeforePubcomp(house, device) {
   return house.killed();
 }
 
-Deno.test("D8.63 the PUBREL of an exchange that the client has finished is given up too", async () => {
+Deno.test("D8.64 the PUBREL of an exchange that the client has finished is given up", async () => {
   await using old = await House.open(SQLITE);
   using device = await newDevice(old, "events/#", "disconnects");
   await using house = await killedBeforePubcomp(old, device);
-  await getsNewOnes(house, device, "events/x");
-  assert.equal(device.disconnects, 2);
+  await getsNewOnes(house, device, "events/x", SPARE_BLOCK_IDS + 5);
+  assert.deepEqual([device.disconnects, house.lines(ENDED).length], [2, 1]);
   assert.deepEqual(house.rows("SELECT * FROM session_inflight WHERE offset = 1"), []);
+  await using next = await killedBeforePubcomp(house, device);
+  await getsNewOnes(next, device, "events/x");
+  assert.deepEqual([device.disconnects, next.lines(ENDED).length], [2, 1]);
 });
 
-Deno.test("D8.63 a bad link costs no PUBREL", async () => {
+/** Returns a broker that was killed while the PUBREL of a message was on its way. */
+async function killedBeforePubrel(house, device) {
+  await write(house, "events/x", "held", 1);
+  await device.read(device.client, 1);
+  await device.client.expect("pubrel");
+  return house.killed();
+}
+
+/** Connects and reads nothing, as over a link that carries only one direction. */
+async function inVain(house, device, ms) {
+  await device.connect(house);
+  await house.time.pass(ms);
+  device.client.close();
+  await house.away("device");
+}
+
+for (const ms of [0, 2_000, 30_000]) {
+  Deno.test(`D8.64 connections that fail after ${ms} ms cost no PUBREL`, async () => {
+    await using old = await House.open(SQLITE);
+    using device = await newDevice(old, "events/#");
+    await using house = await killedBeforePubrel(old, device);
+    for (let tries = 0; tries < 5; tries++) await inVain(house, device, ms);
+    await device.connect(house);
+    await house.time.pass(250);
+    await device.readAll();
+    assert.deepEqual([device.held.size, house.lines(ENDED)], [0, []]);
+  });
+}
+
+Deno.test("D8.64 a client that only pays short visits gets its messages", async () => {
   await using old = await House.open(SQLITE);
   using device = await newDevice(old, "events/#");
-  await using house = await killedBeforePubcomp(old, device);
-  await device.connect(house);
-  for (let round = 0; round < 3; round++) {
-    // The client gives up before its CONNACK, then its link goes silent, and then it takes over.
+  await using house = await killedBeforePubrel(old, device);
+  await inVain(house, device, 0);
+  await write(house, "events/x", "new", 1);
+  for (let visits = 0; visits < 2; visits++) {
     await device.reconnect();
-    await house.time.pass(6_000);
-    await device.reconnect();
-    await house.time.pass(1_000);
-    await device.connect(house);
+    await device.readAll();
   }
-  await house.time.pass(1_000);
-  await device.client.expect("pubrel");
-  assert.deepEqual(house.lines(GIVEN_UP), []);
+  assert.deepEqual([device.held.size, device.of("events/x")], [0, ["held0", "new0"]]);
+});
+
+Deno.test("D8.64 a client whose bad link looked like refusals still gets restored PUBRELs", async () => {
+  await using first = await House.open(SQLITE);
+  using device = await newDevice(first, "events/#");
+  await using second = await first.restored();
+  await write(second, "events/x", "new", 1);
+  for (let tries = 0; tries < 2; tries++) {
+    await device.connect(second);
+    await device.client.expect("pubrel");
+    device.client.close();
+    await second.away("device");
+  }
+  assert.equal(second.lines(GIVEN_UP).length, 1);
+  await device.connect(second);
+  await device.readAll();
+  await using third = await killedBeforePubrel(second, device);
+  await device.connect(third);
+  await third.time.pass(250);
+  await device.readAll();
+  assert.deepEqual([device.held.size, device.of("events/x")], [0, ["new0", "held0"]]);
 });

@@ -20,18 +20,16 @@ export const ALL_ROWS_STORED = "mqtt/epoch";
 /** A stop has to wait for every queued write, even if each of them fails. */
 export const NUMBERS_AT_ONCE = 250;
 
-/** A stop does not wait longer for a database, since nothing is lost without the numbers. */
-const WRITE_MS = 10_000;
-
 const PREFIX = sessionReader("$stop ");
 
-/** Returns why the numbers are not all stored, or undefined. */
+/** Waits for `ms` at most. Returns why the numbers are not all stored, or undefined. */
 export function leaveStopNumbers(
   provider: Provider,
   numbers: ReadonlyMap<string, number>,
+  ms: number,
 ): Promise<string | undefined> {
-  return endsWithin(provider.writeStopNumbers?.(numbers), WRITE_MS)
-    .then((ended) => ended ? undefined : `no answer within ${WRITE_MS / 1_000} s`, errorText);
+  return endsWithin(provider.writeStopNumbers?.(numbers), ms)
+    .then((ended) => ended ? undefined : `no answer within ${ms / 1_000} s`, errorText);
 }
 
 export function stopNumberPosition(name: string, value: number): Position {
