@@ -5,8 +5,8 @@ export const MANIFEST_FILE = "saguin.manifest";
 export const LOG_FILE = "saguin.broadcast";
 export const SESSIONS_FILE = "saguin.sessions";
 export const LOCK_FILE = "saguin.lock";
-/** Exists from the loading of sessions until they are saved again. */
-export const IN_USE_FILE = "saguin.in-use";
+/** Exists from the loading of sessions until they are saved again. Like the lock, it holds no data. */
+export const IN_USE_FILE = "saguin.lock.in-use";
 const CHANNEL_SUFFIX = ".snapshot";
 const TEMPORARY_SUFFIX = ".tmp";
 

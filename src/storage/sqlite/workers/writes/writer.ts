@@ -131,6 +131,8 @@ interface WriteFault {
  * time, in the order in which the main thread sends them.
  */
 export class SqliteWriter {
+  /** True if the last request other than a write has waited in vain for another program's lock. */
+  #foundLock = false;
   #filePath = "";
   #database!: DatabaseSync;
   #transactions!: SqliteTransactions;
@@ -208,9 +210,13 @@ export class SqliteWriter {
 
   #attempt(run: () => unknown): WorkerReply {
     try {
-      return { value: run() };
+      const value = run();
+      this.#foundLock = false;
+      return { value };
     } catch (error) {
-      return { failure: failureOf(error, this.#filePath) };
+      const failure = failureOf(error, this.#filePath);
+      this.#foundLock = failure.lockTimeout === true;
+      return { failure };
     }
   }
 
@@ -582,6 +588,8 @@ export class SqliteWriter {
   /** Returns true if the write-ahead log was fully copied into the database. */
   #close(): boolean {
     try {
+      // A stop that waited twice for the same lock would outlast the patience of `docker stop`.
+      if (this.#foundLock) pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);
       return this.#checkpoint("TRUNCATE");
     } finally {
       this.#database.close();
