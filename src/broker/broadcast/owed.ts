@@ -2,6 +2,7 @@ import type { Clock } from "../../platform/time/clock.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { LogExpiries } from "./expiries.ts";
+import { forgetSoonest, PieceExpiries } from "./piece_expiries.ts";
 import {
   holdersOf,
   isBoundary,
@@ -31,8 +32,8 @@ const NO_PIECES: number[][] = [];
  */
 export const EXPIRED_KEPT_MS = 1_000;
 
-/** No message of a chunk expires before this time. The last chunk of a queue still grows, and has none. */
-const soonestOfPiece = new WeakMap<number[], number>();
+/** The memory of an entry of `PieceExpiries`, in places. */
+const EXPIRY_PLACES = 4;
 
 /**
  * A FIFO queue of the stored messages that one recipient still has to be sent, ordered by offset.
@@ -50,6 +51,8 @@ export class OwedList {
   #bytes = 0;
   /** No message expires before this monotonic time. Undefined if none expires. */
   #soonest: number | undefined;
+  /** Only a queue that has been searched for expired messages has it. */
+  #pieceExpiries: PieceExpiries | undefined;
 
   get length(): number {
     return this.#length;
@@ -62,7 +65,7 @@ export class OwedList {
 
   /** Estimates its memory, with its part of each shared chunk. */
   measure(): number {
-    let places = this.#pieces.length;
+    let places = this.#pieces.length + EXPIRY_PLACES * (this.#pieceExpiries?.size ?? 0);
     for (const piece of this.#pieces) places += piece.length / 2 / holdersOf(piece);
     return OWED_PLACE_BYTES * places;
   }
@@ -99,11 +102,22 @@ export class OwedList {
     this.#bytes -= charged(owed);
     if (this.#head >= piece.length) {
       releasePiece(piece);
-      if (this.#length === 0) this.#pieces = NO_PIECES;
-      else this.#pieces.shift();
+      if (this.#length === 0) {
+        this.#pieces = NO_PIECES;
+        this.#pieceExpiries = undefined;
+      } else this.#removePiece(0);
       this.#head = 0;
     }
     return owed;
+  }
+
+  #removePiece(i: number): void {
+    if (i === 0) this.#pieces.shift();
+    else this.#pieces.splice(i, 1);
+    const index = this.#pieceExpiries;
+    if (index === undefined) return;
+    if (i < index.covered) index.covered--;
+    index.covered = Math.min(index.covered, this.#pieces.length - 1);
   }
 
   /**
@@ -118,7 +132,10 @@ export class OwedList {
       if (i > 0 && piece[first] > offset) continue;
       let at = piece.length;
       while (at > first && piece[at - 2] > offset) at -= 2;
-      soonestOfPiece.delete(piece);
+      forgetSoonest(piece);
+      // Its time of expiry is not known here, so the next search looks at this chunk.
+      this.#pieceExpiries?.add(-Infinity, offset);
+      this.#limitPieceExpiries();
       if (holdersOf(piece) === 1) piece.splice(at, 0, offset, bytes);
       else this.#pieces[i] = piece.toSpliced(at, 0, offset, bytes);
       releasePiece(piece);
@@ -149,56 +166,74 @@ export class OwedList {
     while (this.#length > 0 && expiries.of(this.firstOffset!, atOnce) <= now) {
       expired.push(this.shift());
     }
-    const pieces = this.#pieces;
-    const remaining: number[][] = [];
     this.#soonest = undefined;
-    for (let i = 0; i < pieces.length; i++) {
-      const piece = pieces[i];
-      const from = i === 0 ? this.#head : 0;
-      const isLast = i === pieces.length - 1;
-      const soonest = isLast ? -Infinity : soonestOf(piece, expiries);
-      if (soonest > now) {
-        this.expires(soonest);
-        remaining.push(piece);
-        continue;
-      }
-      const kept = this.#sift(piece, from, now, (offset) => expiries.of(offset, atOnce), expired);
-      if (kept.length === piece.length - from) {
-        remaining.push(piece);
-        continue;
-      }
-      if (i === 0) this.#head = 0;
-      if (kept.length > 0) remaining.push(isLast ? kept : shareRemainder(piece, kept));
-      // The last chunk grows in place, so no other queue may hold it.
-      else if (isLast) remaining.push(ownCopy(remaining.pop()!));
-      releasePiece(piece);
+    if (this.#length === 0) return expired;
+    const pieces = this.#pieces;
+    const expiresAt = (offset: Offset) => expiries.of(offset, atOnce);
+    const index = this.#pieceExpiries ??= new PieceExpiries();
+    index.cover(pieces, expiries);
+    for (let offset; (offset = index.takeDue(now)) !== undefined;) {
+      const i = this.#firstPieceReaching(offset);
+      if (i >= pieces.length - 1) continue;
+      const soonest = this.#sift(i, now, expiresAt, expired);
+      if (soonest < Infinity) index.add(soonest, pieces[i].at(-2)!);
     }
-    if (this.#length > 0) this.#pieces = remaining;
-    return expired;
+    this.expires(this.#sift(pieces.length - 1, now, expiresAt, expired));
+    this.expires(index.soonest);
+    this.#limitPieceExpiries();
+    return expired.sort((a, b) => a.offset - b.offset);
   }
 
-  /** Moves the expired messages of a chunk to `expired`, and returns a chunk of the others. */
-  #sift(
-    piece: readonly number[],
-    from: number,
-    now: number,
-    expiresAt: (offset: Offset) => number,
-    expired: Owed[],
-  ): number[] {
-    const kept: number[] = [];
+  /** Outdated entries, as of the chunks that have been sent, are dropped all at once. */
+  #limitPieceExpiries(): void {
+    if ((this.#pieceExpiries?.size ?? 0) > 2 * this.#pieces.length) this.#pieceExpiries = undefined;
+  }
+
+  /**
+   * Moves the expired messages of chunk `i` to `expired`, and returns when the next of the others expires.
+   * The queue's first message must not have expired.
+   */
+  #sift(i: number, now: number, expiresAt: (offset: Offset) => number, expired: Owed[]): number {
+    const pieces = this.#pieces;
+    const piece = pieces[i];
+    const from = i === 0 ? this.#head : 0;
+    let kept: number[] | undefined;
+    let soonest = Infinity;
     for (let at = from; at < piece.length; at += 2) {
       const time = expiresAt(piece[at]);
       if (time > now) {
-        this.expires(time);
-        kept.push(piece[at], piece[at + 1]);
+        if (time < soonest) soonest = time;
+        kept?.push(piece[at], piece[at + 1]);
         continue;
       }
+      kept ??= piece.slice(from, at);
       const owed = { offset: piece[at], bytes: piece[at + 1] };
       expired.push(owed);
       this.#length--;
       this.#bytes -= charged(owed);
     }
-    return kept;
+    if (kept === undefined) return soonest;
+    const isLast = i === pieces.length - 1;
+    if (i === 0) this.#head = 0;
+    if (kept.length > 0) pieces[i] = isLast ? kept : shareRemainder(piece, kept);
+    else {
+      this.#removePiece(i);
+      // The last chunk grows in place, so no other queue may hold it.
+      if (isLast) pieces[i - 1] = ownCopy(pieces[i - 1]);
+    }
+    releasePiece(piece);
+    return soonest;
+  }
+
+  /** Returns the index of the first chunk that ends at or after `offset`, or the number of chunks. */
+  #firstPieceReaching(offset: Offset): number {
+    let first = 0;
+    for (let end = this.#pieces.length; first < end;) {
+      const middle = first + end >> 1;
+      if (this.#pieces[middle].at(-2)! < offset) first = middle + 1;
+      else end = middle;
+    }
+    return first;
   }
 
   /** Yields the offsets in order. The list must not change meanwhile. */
@@ -213,12 +248,7 @@ export class OwedList {
   countOf({ all, lowest, highest }: EvictedOffsets): number {
     const pieces = this.#pieces;
     // The queue may begin with many offsets that were evicted earlier.
-    let first = 0;
-    for (let end = pieces.length; first < end;) {
-      const middle = first + end >> 1;
-      if (pieces[middle].at(-2)! < lowest) first = middle + 1;
-      else end = middle;
-    }
+    const first = this.#firstPieceReaching(lowest);
     let count = 0;
     for (let i = first; i < pieces.length; i++) {
       for (let at = i === 0 ? this.#head : 0; at < pieces[i].length; at += 2) {
@@ -240,15 +270,6 @@ export class OwedList {
     }
     return values;
   }
-}
-
-function soonestOf(piece: number[], expiries: LogExpiries): number {
-  let soonest = soonestOfPiece.get(piece);
-  if (soonest !== undefined) return soonest;
-  soonest = Infinity;
-  for (let at = 0; at < piece.length; at += 2) soonest = Math.min(soonest, expiries.of(piece[at]));
-  soonestOfPiece.set(piece, soonest);
-  return soonest;
 }
 
 function ownCopy(piece: number[]): number[] {

@@ -116,3 +116,47 @@ Deno.test("lists that share their pieces each give up exactly their expired mess
     if (list.length > 500) assert.ok(list.measure() < 0.7 * OWED_PLACE_BYTES * list.length);
   }
 });
+
+Deno.test("taking out expired messages is no more work in a long list than in a short one", () => {
+  const stepsBehind = (length: number) => {
+    const time = new ManualTime();
+    const expiries = new LogExpiries(time);
+    const list = new OwedList();
+    const add = (offset: number, messageExpiry: number) => {
+      const properties = { messageExpiry };
+      expiries.add(offset, newMessage({ topic: "a", timestamp: time.wall(), properties }));
+      list.push({ offset, bytes: BYTES });
+      list.expires(expiries.of(offset));
+    };
+    const round = (offset: number) => {
+      add(offset, 1);
+      time.passAtOnce(2_000);
+      assert.deepEqual(list.takeExpired(time.monotonic(), expiries), [{ offset, bytes: BYTES }]);
+    };
+    for (let offset = 100_000 - length; offset < 100_000; offset++) add(offset, 86_400);
+    round(100_000);
+    let steps = 0;
+    for (const [object, method] of [[list, "expires"], [expiries, "of"]]) {
+      const original = object[method].bind(object);
+      object[method] = (...given) => (steps++, original(...given));
+    }
+    for (let n = 1; n <= 200; n++) round(100_000 + n);
+    return steps;
+  };
+  assert.equal(stepsBehind(50_000), stepsBehind(1_000));
+});
+
+Deno.test("a message that returns to the middle of a list expires there", () => {
+  const time = new ManualTime();
+  const expiries = new LogExpiries(time);
+  const list = listOf(...Array.from({ length: 2_000 }, (_, n) => 2 * n));
+  for (const offset of [3_001, 501, 1_501]) {
+    const properties = { messageExpiry: 1 };
+    expiries.add(offset, newMessage({ topic: "a", timestamp: time.wall(), properties }));
+    list.insert({ offset, bytes: BYTES });
+    list.expires(expiries.of(offset));
+    time.passAtOnce(2_000);
+    assert.deepEqual(list.takeExpired(time.monotonic(), expiries), [{ offset, bytes: BYTES }]);
+  }
+  assert.equal(list.length, 2_000);
+});
