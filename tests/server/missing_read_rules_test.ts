@@ -177,3 +177,16 @@ for (const narrows of [false, true]) {
     }
   });
 }
+
+Deno.test("a rule about a queue also says that its dead letters are refused on purpose", async () => {
+  await using site = new Site();
+  await site.open(["jobs"], false);
+  for (const user of ["writer", "barred", "dashboard"]) {
+    for (const filter of ["jobs/__dlq/#", "#"]) {
+      using reader = await site.subscriber(user, filter);
+      assert.equal(reader.code, 0x87);
+    }
+    await askAt(site.httpPort, "GET", "/v1/channels/jobs__dlq/records", { user });
+    assert.deepEqual(await site.firing(), user === "dashboard" ? ["jobs__dlq"] : [], user);
+  }
+});

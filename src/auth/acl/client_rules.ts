@@ -167,7 +167,9 @@ export class GrantedRules implements ClientRules {
   missingRule(topic: string, channel: string, verb: TopicVerb): MissingChannelRule | undefined {
     const { grants } = this;
     const found = this.channels.get(channel);
-    if (grants === undefined || found === undefined || grants.hasRuleFor(found)) return undefined;
+    if (grants === undefined || found === undefined || this.#isDecided(grants, found)) {
+      return undefined;
+    }
     // No rule lets a client write dead letters, or get jobs by their topic.
     const isBarred = verb === "write"
       ? found.type === "append" && found.deadLetterOf !== undefined || grants.deniesWriting(topic)
@@ -182,8 +184,17 @@ export class GrantedRules implements ClientRules {
     const rule = grants.deniesPartOf(filter) ? undefined : grants.topicRuleFor("read", filter);
     if (rule === undefined) return [];
     return [...new Set(this.holders.holding(filter).map(({ value }) => value))]
-      .filter((channel) => channel.type !== "queue" && !grants.hasRuleFor(channel))
+      .filter((channel) => channel.type !== "queue" && !this.#isDecided(grants, channel))
       .flatMap(({ name }) => this.#missing(name, "read", rule) ?? []);
+  }
+
+  /** Whoever has written a rule about a queue has thought of its jobs, and so of its dead letters. */
+  #isDecided(grants: Grants, channel: ChannelConfiguration): boolean {
+    if (grants.hasRuleFor(channel)) return true;
+    const name = channel.type === "append" ? channel.deadLetterOf : undefined;
+    const queue = name === undefined ? undefined : this.channels.get(name);
+    return queue !== undefined &&
+      (grants.hasRuleFor(queue) || queue.filters.some((own) => grants.deniesPartOf(own)));
   }
 
   /** A job goes to any free worker, so one `topic` rule must allow reading all of the queue. */
