@@ -332,3 +332,14 @@ Deno.test("a fleet whose queues fill one after the other causes a message every 
   assert.equal(texts.size, 15);
   assert.ok(JSON.stringify([losses.note, losses.absences.digests]).length < 24_000);
 });
+
+Deno.test("an announcement that 0.8.0 has stored without names keeps its text, and so is not sent again", () => {
+  const losses = new SubscriberLosses(new ManualTime());
+  const announced = "20 messages to a full queue (session_queue_bytes)";
+  losses.load({ causes: { queue_full: 20 }, names: ['"d"'], announced, isDue: false, endsAt: 0 });
+  const [{ alert }] = losses.problems();
+  assert.equal(
+    alert.namingText,
+    `Subscribers have lost acknowledged messages. So far: ${announced}`,
+  );
+});
