@@ -5,6 +5,7 @@ import type { Provider } from "../storage/contract.ts";
 import { READER_LOSSES, SUBSCRIBER_LOSSES, TOLD_ABSENCES } from "../storage/notes/broker_kinds.ts";
 import { NoteStore } from "../storage/notes/store.ts";
 import { type AlertJournal, OF_LOSSES } from "./journal.ts";
+import { ReplayNoteWriter } from "./replay_note.ts";
 
 const RECENT = `${OF_LOSSES}recent`;
 const ABSENT = `${OF_LOSSES}absent`;
@@ -27,6 +28,7 @@ interface NotedLosses {
 export class LossNotes {
   readonly #ofSubscribers: LossWriter;
   readonly #ofReaders: LossWriter;
+  readonly #ofReplays: ReplayNoteWriter;
 
   constructor(private readonly context: Context, journal: AlertJournal) {
     this.#ofSubscribers = new LossWriter(
@@ -37,6 +39,7 @@ export class LossNotes {
       ABSENT,
     );
     this.#ofReaders = new LossWriter(context, journal, context.readerLosses, READERS, PASSED);
+    this.#ofReplays = new ReplayNoteWriter(context);
   }
 
   /** @throws StorageFailure */
@@ -47,14 +50,17 @@ export class LossNotes {
     const readers = await new NoteStore(provider, READER_LOSSES).read(READERS);
     if (readers !== undefined) this.context.readerLosses.load(readers);
     await this.#ofReaders.load(provider, readers !== undefined);
+    await this.#ofReplays.load(provider);
   }
 
   configure(isOn: boolean): void {
-    for (const writer of [this.#ofSubscribers, this.#ofReaders]) writer.configure(isOn);
+    for (const writer of [this.#ofSubscribers, this.#ofReaders, this.#ofReplays]) {
+      writer.configure(isOn);
+    }
   }
 
   stop(): void {
-    for (const writer of [this.#ofSubscribers, this.#ofReaders]) writer.stop();
+    for (const writer of [this.#ofSubscribers, this.#ofReaders, this.#ofReplays]) writer.stop();
   }
 }
 

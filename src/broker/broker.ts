@@ -331,6 +331,7 @@ export class Broker {
     this.context.subscriberLosses.restored(this.sessions.values(), this.shares.values());
     this.context.readerLosses.restored(storedReaders(this.#deps.appendChannels));
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
+    this.context.readerLosses.replays.restored(storedReaders(this.#deps.appendChannels));
     await this.sessions.positions.placeInTailChannels();
     await this.#storeFilters();
     await this.#restoreHolds();

@@ -120,6 +120,34 @@ for (const [filter, name, position] of READERS) {
     assert.deepEqual(await site.alerts(0), [about(name)]);
   });
 
+  for (const how of ["stop", "kill"]) {
+    Deno.test(`a ${how} during a replay of ${filter} makes no loss of its history`, async () => {
+      await using site = await Site.open();
+      const restart = async () => {
+        if (how === "stop") return await site.restart();
+        await site.time.pass(SECOND);
+        await site.crash(0);
+      };
+      await site.overflow(20);
+      await site.visit("billing", filter, SLOW);
+      for (const _ of ["once", "twice"]) await restart();
+      await site.overflow(3);
+      assert.deepEqual(await site.alerts(2 * MINUTE), []);
+      await restart();
+      assert.deepEqual(await site.alerts(2 * MINUTE), []);
+      const back = await site.connect("billing");
+      await site.catchUp(back);
+      await site.leave(back);
+      const seek = { channel: "log", reader: position, to: "0" };
+      assert.equal(await site.act("seek-reader", seek), 200);
+      await restart();
+      await site.overflow(3);
+      assert.deepEqual(await site.alerts(2 * MINUTE), []);
+      await site.overflow(10);
+      assert.deepEqual(await site.alerts(0), [about(name)]);
+    });
+  }
+
   Deno.test(`a reader of ${filter} that returns at once, or before a kill, is told of all the same`, async () => {
     await using site = await Site.open();
     await site.visit("billing", filter);
@@ -155,6 +183,16 @@ Deno.test("the records of others, an ended subscription and a session that is no
   await site.overflow(20);
   assert.deepEqual(await site.alerts(2 * MINUTE), []);
   assert.deepEqual(await site.severities(), []);
+});
+
+Deno.test("the note on replays is bounded, and leaves out the readers that have caught up", () => {
+  const { replays } = new ReaderLosses(new ManualTime());
+  replays.changed = () => {};
+  const readers = Array.from({ length: 5_000 }, () => ({ owedFrom: 1_000, isReplaying: true }));
+  readers.forEach((each, n) => replays.add(each, { channel: "log", reader: `mqtt:device${n}` }));
+  assert.ok(JSON.stringify(replays.note).length < 10_000);
+  for (const each of readers.slice(0, -1)) each.isReplaying = false;
+  assert.equal(replays.note.length, 1);
 });
 
 Deno.test("a bridge that retention passes raises only bridge_loss", async () => {

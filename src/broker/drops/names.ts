@@ -16,3 +16,14 @@ function shortened(name: string): string {
     name.slice(0, LONGEST_NAME - 4).replace(/\\(u[0-9a-f]{0,3})?$/, "").toWellFormed()
   }..."`;
 }
+
+/** A session, a consumer group or an HTTP caller in one channel. */
+export interface ReaderOfChannel {
+  readonly channel: string;
+  /** The name of its position, or of the caller. */
+  readonly reader: string;
+}
+
+export function keyOf({ channel, reader }: ReaderOfChannel): string {
+  return `${channel}\0${reader}`;
+}

@@ -8,8 +8,9 @@ import { quoted } from "../../platform/text/visible.ts";
 import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import { clientOfReader, groupOfReader } from "../../storage/sessions/readers.ts";
 import { digestOf, ToldAbsences } from "./absences.ts";
-import { theyWereFor } from "./names.ts";
+import { keyOf, type ReaderOfChannel, theyWereFor } from "./names.ts";
 import { PassedReaders, type ReaderLossNote } from "./passed_readers.ts";
+import { HistoryReplays } from "./replays.ts";
 
 const KIND = "reader_passed";
 
@@ -21,13 +22,6 @@ const LEAST_MS = 10_000;
 
 /** After a survey that has found many readers, the next waits so long for each further one. */
 const SURVEY_PAUSE = { freeReaders: 1_000, msForEach: 0.5 };
-
-/** A session, a consumer group or an HTTP caller in one channel. */
-interface ReaderOfChannel {
-  readonly channel: string;
-  /** The name of its position, or of the caller. */
-  readonly reader: string;
-}
 
 interface LosingReader extends ReaderOfChannel {
   readonly isAway: boolean;
@@ -45,6 +39,7 @@ export interface SurveyedReader extends LosingReader {
 
 export class ReaderLosses {
   readonly absences = new ToldAbsences();
+  readonly replays = new HistoryReplays();
   /** Is told within how many ms a change should be stored. Undefined while there are no alerts. */
   changed: ((withinMs: number) => void) | undefined;
   readonly #channels = new Map<string, PassedReaders>();
@@ -154,10 +149,6 @@ export class ReaderLosses {
     for (const key of this.absences.names()) if (!found.has(key)) this.#end(key);
     this.#surveyFrom = now + SURVEY_PAUSE.msForEach * (found.size - SURVEY_PAUSE.freeReaders);
   }
-}
-
-function keyOf({ channel, reader }: ReaderOfChannel): string {
-  return `${channel}\0${reader}`;
 }
 
 function textOf(channel: string): string {

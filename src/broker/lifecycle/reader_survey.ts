@@ -32,7 +32,8 @@ function* ofSessions(channel: AppendChannel, sessions: Sessions): Iterable<Surve
     const clientId = offset < floor ? clientOfReader(reader) : undefined;
     const session = clientId === undefined ? undefined : sessions.get(clientId);
     if (!session?.durable || !sessions.positions.hasGap(session, channel)) continue;
-    const gap = gapOf(channel, channel.consumer(session)?.cursor.owedFrom ?? 0);
+    const owedFrom = channel.consumer(session)?.cursor.owedFrom ?? channel.owedBeforeStart(reader);
+    const gap = gapOf(channel, owedFrom);
     yield { channel: channel.name, reader, isAway: session.link === undefined, gap };
   }
 }
@@ -41,9 +42,9 @@ function gapOf({ store }: AppendChannel, owedFrom: Offset): SurveyedReader["gap"
   return store.floor() > owedFrom ? "lost" : "history";
 }
 
-/** Yields the reader and the channel of every stored position. */
+/** Yields every stored position with its reader and channel. */
 export function* storedReaders(channels: readonly AppendChannel[]) {
   for (const { name, store } of channels) {
-    for (const [reader] of store.readers()) yield { channel: name, reader };
+    for (const [reader, offset] of store.readers()) yield { channel: name, reader, offset };
   }
 }

@@ -138,6 +138,7 @@ class ChannelRestoration {
       if (channel.kind === "append" && row.offset < channel.store.floor()) {
         const reader = groupReader(row.group);
         channel.passed(reader, "group", row.offset, row.offset + 1);
+        if (row.offset < channel.owedBeforeStart(reader)) continue;
         this.context.readerLosses.passed({ channel: channel.name, reader, isAway: true });
       } else if (channel.kind === "append" && this.#isLost(row.offset)) {
         channel.passedGap(groupReader(row.group), "group", row.offset, row.offset + 1);

@@ -87,7 +87,7 @@ export class AppendJoins {
       this.#suggestReplay(consumer, channel, known === undefined, filters);
       this.#unused.delete(consumer);
       // A session is owed nothing from the time in which it had no subscription.
-      if (consumer.paused) consumer.cursor.owedFrom = channel.end;
+      if (consumer.paused) consumer.cursor.oweFrom(channel.end);
       consumer.cursor.settleFilters(filtersOf(filters));
       consumer.unpause();
     }

@@ -130,6 +130,14 @@ export const READER_LOSSES = noteKind({
   effect: "an alert about the lost records of readers ends early",
 });
 
+/** The readers that replay history, each as a digest of reader and channel with the offset at which that ends. */
+export const REPLAYS = noteKind({
+  store: ALERT_NOTES,
+  topics: /^replays$/,
+  shape: listOf(tuple(text, count)),
+  effect: "a reader that loses the history that it replays raises an alert",
+});
+
 /** The digests of the absent subscribers, or of the passed readers, whose losses have raised their alert. */
 export const TOLD_ABSENCES = noteKind({
   store: ALERT_NOTES,

@@ -209,6 +209,7 @@ export const SAMPLES: readonly Sample[] = [
     announced: ['"billing"'],
     readers: [{ id: "c2FndWlu", name: '"billing"', endsAt: MS, wasConnected: true }],
   }]),
+  samples(broker.REPLAYS, "replays", [["c2FndWlu", 51]]),
   samples(broker.TOLD_ABSENCES, "losses/absent", ["c2FndWlu"]),
   samples(broker.PHONE_TOPIC, "phone", "saguin-0123456789abcdef0123"),
   samples(broker.METRIC_HISTORY, "history/c2F", {

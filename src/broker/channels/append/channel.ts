@@ -330,15 +330,22 @@ export class AppendChannel {
     if (known !== undefined) return known;
     const start = fromNow ? { offset: this.store.next() } : stored ?? this.positionAt(this.start);
     const consumer = this.#add(session, start, stored ?? { offset: 0 });
-    consumer.cursor.owedFrom = this.#end;
+    consumer.cursor.oweFrom(this.#end);
     if (fromNow) consumer.touch();
     return consumer;
   }
 
+  /** Returns where the history ends that a reader was replaying in the last run, or 0. */
+  owedBeforeStart(reader: string): Offset {
+    return this.context.readerLosses.replays.recall({ channel: this.name, reader }, this.#end);
+  }
+
   /** Delivery starts only when one of the session's subscriptions matches the channel. */
   restore(session: Session, position: ReaderPosition): AppendConsumer {
-    const stored = this.refusedProgress.complete(sessionReader(session.clientId), position);
+    const reader = sessionReader(session.clientId);
+    const stored = this.refusedProgress.complete(reader, position);
     const consumer = this.#add(session, stored, stored);
+    consumer.cursor.oweFrom(this.owedBeforeStart(reader));
     consumer.pause();
     return consumer;
   }

@@ -1,4 +1,4 @@
-import type { StoredSubscription } from "../../../storage/contract.ts";
+import { sessionReader, type StoredSubscription } from "../../../storage/contract.ts";
 import { MOST_FILTERS } from "../../../storage/index/selector.ts";
 import type { OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
@@ -20,6 +20,7 @@ interface CursorOwner {
   readonly channel: FilteredChannel;
   readonly session: Session;
   readonly context: Context;
+  readonly isClosed: boolean;
   /** Called when the position should be stored again. */
   touch(): void;
   overtaken(position: Offset, floor: Offset): void;
@@ -31,8 +32,7 @@ interface CursorOwner {
  * sends nor stores anything.
  */
 export class SessionCursor {
-  /** The records below it are history that the reader has asked for, and their deletion is no alert. */
-  owedFrom: Offset = 0;
+  #owedFrom: Offset = 0;
   readonly #cursor: AppendCursor;
   #following = false;
   #filters: readonly string[] | undefined;
@@ -56,6 +56,23 @@ export class SessionCursor {
     this.#added = new AddedFilters(this, start.filterProgress);
     if (!owner.context.replayAddedFilters) this.#added.beginnings.close();
     this.#cursor.enterSection();
+  }
+
+  /** The records below it are history that the reader has asked for, and their deletion is no alert. */
+  get owedFrom(): Offset {
+    return this.#owedFrom;
+  }
+
+  oweFrom(offset: Offset): void {
+    const { context, channel, session } = this.owner;
+    this.#owedFrom = offset;
+    if (!session.durable) return;
+    const names = { channel: channel.name, reader: sessionReader(session.clientId) };
+    context.readerLosses.replays.add(this, names);
+  }
+
+  get isReplaying(): boolean {
+    return !this.owner.isClosed && this.position < this.#owedFrom;
   }
 
   /** The lowest offset that has been neither sent nor skipped. */
@@ -93,13 +110,14 @@ export class SessionCursor {
 
   seek(offset: Offset): void {
     const position = this.owner.channel.positionAt(offset, this.progress.position);
-    this.owedFrom = owedAfterSeek(this.owner.channel, this.owedFrom, this.next);
+    const owedFrom = owedAfterSeek(this.owner.channel, this.owedFrom, this.next);
     this.#acknowledged = new Acknowledged(position);
     this.#cameFrom = 0;
     this.#added?.sought(position.offset);
     this.open.disown();
     this.drop();
     this.stepTo(position.offset);
+    this.oweFrom(owedFrom);
   }
 
   // -------------------------------------------------------------------------------------- reading
@@ -228,8 +246,9 @@ export class SessionCursor {
     const { acknowledged, next } = this.#backAt(offset);
     this.#acknowledged = acknowledged;
     this.#cameFrom = Math.max(this.#cameFrom, this.next);
-    this.owedFrom = Math.max(this.owedFrom, this.next);
+    const owedFrom = Math.max(this.owedFrom, this.next);
     this.moveTo(next);
+    this.oweFrom(owedFrom);
   }
 
   /**

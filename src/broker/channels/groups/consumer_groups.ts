@@ -83,14 +83,14 @@ export class ConsumerGroups {
     for (const name of names) this.#membersChanged(name);
   }
 
-  #add(name: string, channel: AppendChannel, position: ReaderPosition, owedFrom = 0): void {
+  #add(name: string, channel: AppendChannel, position: ReaderPosition, owedFrom?: number): void {
     // A reload and a SUBSCRIBE can open the same group at the same time.
     if (this.#of(name).some((reader) => reader.channel === channel)) return;
     const group = this.shares.make(name);
     const several = this.routes.touched(group.filter).filter(({ kind }) => kind !== "queue");
     const options = { ...this.configuration, several: several.length > 1, limit: this.#limit() };
     const reader = new GroupReader(group, channel, position, options, this.context);
-    reader.owedFrom = owedFrom;
+    reader.oweFrom(owedFrom ?? channel.owedBeforeStart(groupReader(name)));
     channel.provider.flushes?.wrote(reader);
     this.#readers.set(name, [...this.#of(name), reader]);
     group.membersChanged = () => this.#membersChanged(name);

@@ -94,8 +94,7 @@ export interface Lag {
 export class GroupReader implements Feed, MessageSource, PositionedReader {
   readonly kind = "group";
   readonly position: StoredPosition;
-  /** The records below it are history that the group has asked for, and their deletion is no alert. */
-  owedFrom: Offset = 0;
+  #owedFrom: Offset = 0;
   /** True from a time without a connected member until the group reads on behind any gap. */
   #wasAway = true;
   readonly #cursor: AppendCursor;
@@ -164,6 +163,20 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     this.#unwatch = channel.watch(filters, (record) => this.#recorded(record));
     channel.otherReaders.add(this);
     group.addFeed(this);
+  }
+
+  /** The records below it are history that the group has asked for, and their deletion is no alert. */
+  get owedFrom(): Offset {
+    return this.#owedFrom;
+  }
+
+  oweFrom(offset: Offset): void {
+    this.#owedFrom = offset;
+    this.context.readerLosses.replays.add(this, this.#names);
+  }
+
+  get isReplaying(): boolean {
+    return this.#state !== "closed" && this.#currentPosition().offset < this.#owedFrom;
   }
 
   get #next(): Offset {
@@ -615,12 +628,13 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     let sessions: Set<Session> | undefined;
     await this.position.seek({ offset }, () => {
       const position = this.channel.positionAt(offset, this.#currentPosition());
-      this.owedFrom = owedAfterSeek(this.channel, this.owedFrom, this.#next);
+      const owedFrom = owedAfterSeek(this.channel, this.owedFrom, this.#next);
       this.#seeks++;
       sessions = this.#handovers?.seek(offset) ?? new Set();
       this.#heldAt = 0;
       this.#attempts = new GroupAttempts(this.options.limit?.maxAttempts);
       this.#begin(position);
+      this.oweFrom(owedFrom);
     });
     if (sessions === undefined) return;
     try {
