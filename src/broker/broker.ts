@@ -15,6 +15,7 @@ import {
 import { matches } from "../topics/filter.ts";
 import { Broadcast } from "./broadcast/broadcast.ts";
 import { AppendChannel } from "./channels/append/channel.ts";
+import { ChannelChanges } from "./channels/append/channel_changes.ts";
 import { ReaderNotes } from "./channels/append/reader_notes.ts";
 import { FormerChannels } from "./channels/former/former_channels.ts";
 import { LatestChannel } from "./channels/latest/channel.ts";
@@ -92,6 +93,7 @@ export class Broker {
   readonly #channels: Channel[];
   readonly #broadcast: Broadcast;
   readonly #readerNotes = new Map<Provider, ReaderNotes>();
+  readonly channelChanges: ChannelChanges;
   /** A reload adds channels and changes their retention. */
   readonly channelSettings = new Map<string, ChannelConfiguration>();
   readonly former: FormerChannels;
@@ -114,6 +116,7 @@ export class Broker {
       this.#readerNotes.set(each, new ReaderNotes(each, context.drain));
     }
     this.#sessionProvider = provider(configuration.session.storage);
+    this.channelChanges = new ChannelChanges(this.#sessionProvider, context.drain);
     const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
     const placements = placeChannels(
       configuration.channels,
@@ -121,6 +124,7 @@ export class Broker {
       context,
       broadcast,
       this.#readerNotes,
+      this.channelChanges,
     );
     for (const channel of configuration.channels) this.channelSettings.set(channel.name, channel);
     this.#channels = placements.map(({ channel }) => channel);
@@ -316,6 +320,7 @@ export class Broker {
   async #restore(willGraceMs: number | undefined): Promise<void> {
     await this.claimed.settle();
     for (const notes of this.#readerNotes.values()) await notes.load(this.configuration.storage);
+    await this.channelChanges.load(this.configuration.storage);
     const restoration = new Restoration(
       this.context,
       this.#sessionProvider.sessions(),
@@ -333,7 +338,7 @@ export class Broker {
     await this.groups.restore(this.#deps.appendChannels, restoration.handovers);
     this.context.readerLosses.replays.restored(storedReaders(this.#deps.appendChannels));
     await this.sessions.positions.placeInTailChannels();
-    await this.#storeFilters();
+    await this.channelChanges.storeFilters(this.routes);
     await this.#restoreHolds();
     await this.withdrawals.review();
     await restoration.settle(this.deletions.isOn);
@@ -350,10 +355,6 @@ export class Broker {
     this.#isSweeping = true;
     await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
-  }
-
-  async #storeFilters(): Promise<void> {
-    await Promise.all(this.#readerNotes.values().map((notes) => notes.storeFilters(this.routes)));
   }
 
   async #restoreHolds(): Promise<void> {
@@ -398,7 +399,14 @@ export class Broker {
     const retainedProvider = provider(next.retained.storage);
     const addition = new AddedChannels(
       { context, routes, shares, sessions, groups, publisher, retained, claimed, retainedProvider },
-      placeChannels(added, provider, context, this.#broadcast, this.#readerNotes),
+      placeChannels(
+        added,
+        provider,
+        context,
+        this.#broadcast,
+        this.#readerNotes,
+        this.channelChanges,
+      ),
     );
     for (const { channel } of next.operations === undefined ? [] : addition.placements) {
       if (channel.kind === "queue") await channel.unresolved.load();
@@ -422,7 +430,7 @@ export class Broker {
       if (channel.kind === "queue") this.#deps.queueChannels.push(channel);
     }
     addition?.route();
-    if (addition !== undefined) void this.#storeFilters();
+    if (addition !== undefined) void this.channelChanges.storeFilters(this.routes);
     this.deletions.configure(next.storage);
     this.applyLimits();
   }
@@ -589,6 +597,7 @@ function placeChannels(
   context: Context,
   broadcast: Broadcast,
   readerNotes: ReadonlyMap<Provider, ReaderNotes>,
+  changes: ChannelChanges,
 ): Placement<Channel>[] {
   const subscribers = (topic: string) => broadcast.subscribers(topic);
   const appends = new Map<string, AppendChannel>();
@@ -599,7 +608,16 @@ function placeChannels(
     const store = home.append(channel.name);
     store.setMaxBytes(channel.maxBytes);
     const notes = readerNotes.get(home)!;
-    const made = new AppendChannel(channel.name, store, home, channel, context, subscribers, notes);
+    const made = new AppendChannel(
+      channel.name,
+      store,
+      home,
+      channel,
+      context,
+      subscribers,
+      notes,
+      changes,
+    );
     appends.set(channel.name, made);
     placements.push({
       channel: made,

@@ -145,7 +145,10 @@ export async function startBroker(
       () => services.features.ingest?.opened,
       timers,
       log,
-      () => broker.peers.reports.watchClock(),
+      (step) => {
+        broker.peers.reports.watchClock();
+        broker.channelChanges.followStep(step);
+      },
       () => {
         broker.sweepNow();
         services.features.ingest?.sweepNow();

@@ -74,8 +74,11 @@ export class AddedChannels {
     };
   }
 
-  /** @throws StorageFailure */
-  async savePositions(): Promise<void> {
+  /**
+   * @param isFirst false once the channels are in use, when a new subscriber has asked for them itself
+   * @throws StorageFailure
+   */
+  async savePositions(isFirst = true): Promise<void> {
     const { context, sessions, shares, routes } = this.deps;
     const all = new Set([...routes.placements(), ...this.placements]);
     const future = new Routes([...all], context.limits);
@@ -96,10 +99,9 @@ export class AddedChannels {
         [...sessions.values()].filter((each) =>
           each.lifetime.stored && plainFilters(each).some(reaches)
         );
-      for (const session of subscribers()) {
-        if (session.link === undefined) channel.placed.add(session);
+      if (isFirst) {
+        await channel.placed.place(subscribers(), channel.policy.filters, offset, lastSeen);
       }
-      await channel.placed.store();
       for (const session of subscribers()) {
         save(sessionReader(session.clientId), offset, session.lifetime.expiry);
       }
@@ -164,7 +166,7 @@ export class AddedChannels {
         })
       );
     // A client may have subscribed while the first positions were being stored.
-    await attempt(this.savePositions());
+    await attempt(this.savePositions(false));
     await attempt(groups.restore(this.#appends, []));
     await this.#earlierPublishes();
     await attempt(claimed.settle(this.#published));

@@ -56,6 +56,8 @@ export class Restoration {
   readonly #channelRows: SessionRow[] = [];
   /** The sessions with a Will whose connection was lost because the broker stopped. */
   readonly #cut: CutWill[] = [];
+  /** The time that undated sessions get, so that they have left before this start places them. */
+  #loadedAt = 0n;
   readonly #limitGarbage: () => void;
   /**
    * The deliveries that consumer groups had sent to their members and that were still
@@ -73,7 +75,7 @@ export class Restoration {
   }
 
   async load(): Promise<void> {
-    const before = this.context.clock.wall();
+    const before = this.#loadedAt = this.context.clock.wall();
     let page = await this.store.load({ most: SESSIONS_A_READ });
     const { groups } = page;
     this.deps.shares.restore(groups);
@@ -313,7 +315,9 @@ export class Restoration {
     for (const session of this.#sessions.keys()) {
       if (++checked % SESSIONS_A_READ === 0) this.#limitGarbage();
       const undated = isUndated(session.lifetime.awaySince, now);
-      if (undated) session.lifetime.awaySince = now;
+      if (undated) {
+        session.lifetime.awaySince = isUndated(this.#loadedAt, now) ? now : this.#loadedAt;
+      }
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;

@@ -1,7 +1,6 @@
 import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader } from "../../storage/sessions/readers.ts";
-import type { Offset } from "../../storage/record.ts";
-import { intersects } from "../../topics/filter.ts";
+import { FIRST_OFFSET, type Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import { inBatches } from "../channels/append/retention.ts";
 import type { Context } from "../context.ts";
@@ -68,26 +67,30 @@ export class SessionPositions {
   }
 
   async #placeIn(channel: AppendChannel): Promise<void> {
-    const gained = channel.notes.gainedFilters(channel.name, this.deps.routes);
-    const lacking: Session[] = [];
-    for (const session of this.registry.values()) {
-      const hasPosition = channel.store.hasPosition(sessionReader(session.clientId));
-      const sought = hasPosition ? gained : channel.policy.filters;
-      if (!session.durable || sought.length === 0) continue;
-      const isConcerned = session.subscriptions.keys().some((filter) =>
-        isPlain(filter) && sought.some((claim) => intersects(claim, filter))
-      );
-      if (!isConcerned) continue;
-      channel.placed.add(session);
-      if (!hasPosition) lacking.push(session);
-    }
-    // A kill must not leave a position without its note, since the next start would not place it again.
-    await channel.placed.store();
-    await inBatches(lacking, (session) => {
-      const consumer = channel.join(session, undefined, false);
-      consumer.pause();
-      return consumer.storeNow();
+    const { routes, joins } = this.deps;
+    const { store, placed, changes, end } = channel;
+    const reads = (filter: string) => isPlain(filter) && routes.touched(filter).includes(channel);
+    const subscribers = [...this.registry.values()].filter((each) =>
+      each.durable && joins.reaches(each, channel)
+    );
+    const lacking = subscribers.filter((each) =>
+      !store.hasPosition(sessionReader(each.clientId)) && each.subscriptions.keys().some(reads)
+    );
+    const gained = changes.gainedFilters(channel, routes, lacking.length > 0);
+    await placed.place(subscribers, gained, end, this.context.clock.wall());
+    await inBatches(lacking, async (session) => {
+      // An earlier start may have found no room for the position, or the provider has lost it.
+      const offset = placed.offsetOf(session);
+      if (offset === undefined && end !== FIRST_OFFSET) return;
+      const start = channel.positionAt(Math.min(offset ?? end, end));
+      await channel.place(session, start).storeNow();
     });
+  }
+
+  /** Call it when the session is resumed, while it still counts as absent. */
+  returning(session: Session): void {
+    if (this.context.resumeAtFloor) return;
+    for (const { placed } of this.deps.appendChannels) placed.returning(session);
   }
 
   passed(session: Session): Set<AppendChannel> {
@@ -147,7 +150,6 @@ export class SessionPositions {
         },
       );
     }
-    for (const { placed } of this.deps.appendChannels) placed.returned(session);
   }
 
   #passedAndKept(session: Session): AppendChannel[] {

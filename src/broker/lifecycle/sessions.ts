@@ -360,6 +360,7 @@ export class Sessions {
       complete: (link, told = []) => {
         shares.founded(found);
         unlock();
+        this.positions.returning(session);
         const takenOver = session.link !== undefined;
         this.#handOver(session);
         this.deps.wills.resumed(session, takenOver);

@@ -1,6 +1,7 @@
 import type { Ingest } from "../../ingest/ingest.ts";
 import { datedFrom, systemClock, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
+import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timers } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
 
@@ -13,13 +14,13 @@ export function followClockSteps(
   tables: () => Ingest | undefined,
   timers: Timers,
   log: Log,
-  stepped: () => void,
+  stepped: (step: ClockStep) => void,
   sweep: () => void,
 ): void {
   systemClock.follow(async (step) => {
     const fields = { by_ms: toMilliseconds(step.by) };
     log.warn("the system clock was set; the times of this run move with it", fields);
-    stepped();
+    stepped(step);
     const moved = Promise.withResolvers<void>();
     const rollups = tables()?.maintenance.followStep(step, moved.promise);
     const outcomes = await Promise.allSettled(

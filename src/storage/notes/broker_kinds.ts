@@ -265,24 +265,35 @@ export const IMPORTED_OFFSETS = noteKind({
 });
 
 /**
- * The filters of a provider's channels with `start: tail`, as they were last in force. `ceded` has those
+ * The filters of the channels with `start: tail`, as they were last in force. `ceded` has those
  * of the other channels that take a part of its topics.
  */
 export const TAIL_FILTERS = noteKind({
   store: READER_NOTES,
   topics: /^filters$/,
-  shape: listOf(fields({ channel: text, own: listOf(text), ceded: listOf(text) })),
+  shape: listOf(fields({ channel: text, provider: text, own: listOf(text), ceded: listOf(text) })),
   effect: "retention may end an absent session whose channel this start has widened",
 });
 
 /**
- * A session that was placed in a channel during its absence. `until` is where the channel ended at its
- * return. The topic has the channel's encoded name and a digest of the client id.
+ * The changes that have given a channel the topics of absent sessions. `offset` is where those begin to
+ * read, and all of them had left by `at`, in Unix milliseconds. It is absent if the clock was not set.
+ */
+export const PLACEMENTS = noteKind({
+  store: READER_NOTES,
+  topics: /^placements\//,
+  shape: listOf(fields({ filters: listOf(text), offset: count }, { at: count })),
+  effect: "retention may end a session that has not yet read a new channel",
+});
+
+/**
+ * A session that was placed in a channel during its absence, and has returned. `until` is where the channel
+ * ended then. The topic has the channel's encoded name and a digest of the client id.
  */
 export const PLACED_READER = noteKind({
   store: READER_NOTES,
   topics: /^placed\//,
-  shape: fields({}, { until: count }),
+  shape: fields({ until: count }),
   effect: "retention may end a session that has not yet read a new channel",
 });
 

@@ -188,10 +188,14 @@ export const SAMPLES: readonly Sample[] = [
   samples(broker.IMPORTED_OFFSETS, "log", [], [[1, 4]]),
   samples(broker.TAIL_FILTERS, "filters", [], [{
     channel: "orders",
+    provider: "disk",
     own: ["orders/#"],
     ceded: ["orders/state"],
   }]),
-  samples(broker.PLACED_READER, "placed/orders/aGFzaA", {}, { until: 7 }),
+  samples(broker.PLACEMENTS, "placements/orders", [{ filters: ["orders/#"], offset: 1 }], [
+    { filters: ["orders/#"], offset: 7, at: 1_800_000_000_000 },
+  ]),
+  samples(broker.PLACED_READER, "placed/orders/aGFzaA", { until: 7 }),
   samples(broker.REFUSED_PROGRESS, "progress/log/aGFzaA", {}, {
     beginnings: [{ offset: 1 }, { offset: 4, endsAt: 1800 }],
   }),

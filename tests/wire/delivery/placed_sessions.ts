@@ -121,6 +121,7 @@ export async function checkEndOfPlacement(storage: ServerOptions): Promise<void>
   await using server = await InProcessServer.start({ ...storage, channels: OTHER });
   for (const id of ["brief", "reader", "renewed"]) await subscribeAndLeave(server, id, "barn/#");
   await restart(server, withMeter());
+  await server.time.pass(1_000);
   await server.publish(["barn/meter/power", "1"]);
   await returns(server, "reader", ["1"]);
   using brief = await connect(server, "brief");

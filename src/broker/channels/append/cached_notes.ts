@@ -9,7 +9,7 @@ const NOTES_A_WRITE = 256;
 
 /**
  * Keeps all notes of one kind in memory, and stores their changes as acknowledgements are stored. Their
- * store is created by the first write. Each goes with a position, and so may use the reserve as that does.
+ * store is created by the first write. They go with positions, and so may use the reserve as those do.
  */
 export class CachedNotes<T> implements Flushable {
   readonly #notes = new Map<string, WrittenNote<T>>();
@@ -33,6 +33,10 @@ export class CachedNotes<T> implements Flushable {
 
   get isEmpty(): boolean {
     return this.#notes.size === 0;
+  }
+
+  get size(): number {
+    return this.#notes.size;
   }
 
   topics(): IteratorObject<string> {

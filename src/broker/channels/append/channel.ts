@@ -16,6 +16,7 @@ import { Tail, TAIL_RECORDS } from "../../tail.ts";
 import type { Passing } from "../../diagnostics/losses.ts";
 import { owedRanges, type ReaderPosition, withDoneRanges } from "./acknowledged.ts";
 import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
+import { ChannelChanges } from "./channel_changes.ts";
 import { PlacedReaders } from "./placed_readers.ts";
 import { ReaderNotes } from "./reader_notes.ts";
 import { RefusedProgress } from "./refused_progress.ts";
@@ -88,8 +89,9 @@ export class AppendChannel {
     private readonly context: Context,
     private readonly subscribers: (topic: string) => readonly Session[],
     readonly notes = new ReaderNotes(provider, context.drain),
+    readonly changes = new ChannelChanges(provider, context.drain),
   ) {
-    this.placed = new PlacedReaders(this, notes.placed);
+    this.placed = new PlacedReaders(this, changes.placements, notes.placed);
     this.refusedProgress = new RefusedProgress(name, provider, notes.progress, context.timers);
     this.#end = store.next();
     this.setPolicy(policy);
@@ -346,6 +348,13 @@ export class AppendChannel {
     const stored = this.refusedProgress.complete(reader, position);
     const consumer = this.#add(session, stored, stored);
     consumer.cursor.oweFrom(this.owedBeforeStart(reader));
+    consumer.pause();
+    return consumer;
+  }
+
+  /** Gives an absent session a position that is not stored yet. */
+  place(session: Session, start: ReaderPosition): AppendConsumer {
+    const consumer = this.#consumers.get(session) ?? this.#add(session, start, { offset: 0 });
     consumer.pause();
     return consumer;
   }
