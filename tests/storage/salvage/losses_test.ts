@@ -99,7 +99,9 @@ Deno.test("a sound file loses nothing, and is not changed", async () => {
     const all = `SELECT ${
       file.before(`SELECT 'quote(' || name || ')' FROM pragma_table_info('${table}')`)
     } FROM ${table}`;
-    assert.deepEqual(file.after(all), file.before(all), table);
+    // No copy keeps the stop numbers.
+    const kept = table === "positions" ? `${all} WHERE channel <> '$saguin/stop-marks'` : all;
+    assert.deepEqual(file.after(all), file.before(kept), table);
   }
   assert.deepEqual(file.after(COUNTERS), file.before(COUNTERS));
 });

@@ -114,7 +114,9 @@ Deno.test("X37 a session that a killed broker left unflushed is flushed before i
   await using site = await CardSite.start({ acknowledge: "synced" });
   await site.client("pump");
   await using next = await site.afterKill();
-  assert.equal(next.card.flushes, 0);
-  assert.ok((await next.connect("pump")).sessionPresent);
+  // The start flushes its new epoch of packet identifiers, and the session with it.
   assert.equal(next.card.flushes, 1);
+  assert.ok((await next.connect("pump")).sessionPresent);
+  await using cut = await next.afterPowerCut();
+  assert.ok((await cut.connect("pump")).sessionPresent);
 });
