@@ -90,7 +90,6 @@ export class DoubtedIds {
    */
   prepare(offset: Offset): boolean {
     this.#first ??= packetIdOf(Math.floor(offset) + (this.#countsHeldIds ? 0 : LIKELY_HELD_IDS));
-    if (this.restored.holdsOthers) return false;
     if (this.#isRefused || this.#freeId() !== undefined) return true;
     // A client that disconnects may forget its open exchanges, and then refuse their PUBRELs too.
     if (this.#client === "answers" || !this.session.outbox.window.hasOpenQos2) this.#askAhead();

@@ -268,7 +268,11 @@ export class Outbox implements BurstReader {
   }
 
   canSend(): boolean {
-    return this.#link !== undefined && this.#link.buffered < this.#congestedBytes;
+    return this.#link !== undefined && this.#link.buffered < this.#congestedBytes && !this.#isHeld;
+  }
+
+  get #isHeld(): boolean {
+    return this.doubted !== undefined && this.doubted.restored.holdsOthers;
   }
 
   /**
@@ -374,8 +378,8 @@ export class Outbox implements BurstReader {
    */
   sendStored(entry: WindowEntry): boolean {
     if (this.#link !== undefined) {
-      if (!this.window.mayResend) {
-        // The entry was prepared for an earlier connection that had a larger Receive Maximum.
+      if (!this.window.mayResend || this.#isHeld) {
+        // The entry was prepared for an earlier connection, and this one cannot take it yet.
         entry.state = "sent";
         (this.#resends ??= []).unshift(entry);
         return true;
@@ -509,7 +513,7 @@ export class Outbox implements BurstReader {
   }
 
   #resendSome(): void {
-    if (this.doubted?.restored.holdsOthers) return;
+    if (this.#isHeld) return;
     while (this.#resends?.length && this.#link !== undefined && this.window.mayResend) {
       const entry = this.#resends.pop()!;
       if (this.window.get(entry.packetId) !== entry) continue;

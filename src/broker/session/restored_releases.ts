@@ -41,7 +41,7 @@ export class RestoredReleases {
     return this.#state === "given up";
   }
 
-  /** True while resends and new QoS 2 messages must wait, so that they follow these PUBRELs. */
+  /** True while all messages must wait, so that they follow these PUBRELs and keep their order. */
   get holdsOthers(): boolean {
     return this.#state === "pausing" || this.#state === "trying";
   }

@@ -54,12 +54,15 @@ const strictReaders: Feature = {
 const killAndPassBlock: Fault = {
   name: "kill, and more messages than a block has",
   async strike(run) {
+    const readers = run.clients.filter((client) => client instanceof StrictReader);
+    const before = readers.map(({ unknownPubrels }) => unknownPubrels);
     run.publishAtQos2(30);
     await kill.strike(run);
     await passBlock(run);
     if (run.ledger.violations.length > 0) return;
-    for (const reader of run.clients.filter((client) => client instanceof StrictReader)) {
-      assert.ok(reader.unknownPubrels > 0, `${reader.name} never got an unknown PUBREL`);
+    for (const [i, { name, unknownPubrels }] of readers.entries()) {
+      assert.ok(unknownPubrels > 0, `${name} never got an unknown PUBREL`);
+      assert.ok(unknownPubrels - before[i] <= 2, `${name} disconnected more than twice`);
     }
   },
 };

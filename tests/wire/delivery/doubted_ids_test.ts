@@ -360,6 +360,23 @@ for (const ms of [0, 2_000, 30_000]) {
   });
 }
 
+Deno.test("D8.64 nothing overtakes the resends that wait for a restored PUBREL", async () => {
+  await using old = await House.open(SQLITE);
+  using device = await newDevice(old, "events/#");
+  await subscribed(device.client, "plain", 1);
+  await using house = await killedBeforePubrel(old, device);
+  await device.connect(house);
+  await write(house, "plain", "first", 1);
+  await device.client.expect("pubrel");
+  await device.client.expectPublish("plain", "first0");
+  await device.reconnect();
+  await write(house, "plain", "second", 1);
+  await device.readAll();
+  await house.time.pass(250);
+  await device.readAll();
+  assert.deepEqual(device.of("plain"), ["first0", "second0"]);
+});
+
 Deno.test("D8.64 a client that only pays short visits gets its messages", async () => {
   await using old = await House.open(SQLITE);
   using device = await newDevice(old, "events/#");

@@ -3,7 +3,8 @@ import type { ServerPacket } from "../../../support/mqtt_bytes.ts";
 import { TurnedAway } from "./client.ts";
 import { MqttReader } from "./mqtt_reader.ts";
 
-const MOST_DISCONNECTS = 2;
+/** A client that has refused only the PUBRELs of new identifiers gets one try of the restored ones. */
+const MOST_DISCONNECTS = 3;
 
 export class StrictReader extends MqttReader {
   protected override handle(packet: ServerPacket): void {
@@ -13,7 +14,7 @@ export class StrictReader extends MqttReader {
     const { ledger } = this.run;
     ledger.step(`${this.name} disconnects at the PUBREL of ${packet.packetId}`);
     if (++this.unknownPubrels > MOST_DISCONNECTS) {
-      ledger.fail(`${this.name} had to disconnect more than twice`);
+      ledger.fail(`${this.name} keeps disconnecting`);
       this.wanted = false;
     }
     throw new TurnedAway("an unknown PUBREL");
