@@ -1,14 +1,12 @@
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import { RestoredReleases } from "./restored_releases.ts";
+import { type ConnectionEnd, RestoredReleases } from "./restored_releases.ts";
 import type { Session } from "./session.ts";
 import { LAST_USUAL_ID, packetIdOf, SPARE_BLOCK_IDS } from "./window.ts";
 
 /** After so many connections in a row that ended without an answer, a client gets no more of these PUBRELs. */
 const MOST_REFUSALS = 2;
-/** Stands in place of that count once restored PUBRELs were given up, which takes better evidence. */
-const PROVEN_REFUSAL = 3;
 /** Messages wait so long for the answer to a PUBREL. */
 const ANSWER_MS = 5_000;
 /** At least so many identifiers are released ahead of their use, beyond those that fill the window. */
@@ -71,9 +69,7 @@ export class DoubtedIds {
       state === "released" &&
       (packetId < block.firstId || packetId >= block.firstId + SPARE_BLOCK_IDS)
     );
-    const isProven = session.lifetime.refusedReleases === PROVEN_REFUSAL;
-    const first = isProven ? "given up" : this.#isRefused ? "doubting" : "trusting";
-    this.restored = new RestoredReleases(released, first, session, context);
+    this.restored = new RestoredReleases(released, session, context);
   }
 
   get #isRefused(): boolean {
@@ -91,10 +87,19 @@ export class DoubtedIds {
   prepare(offset: Offset): boolean {
     this.#first ??= packetIdOf(Math.floor(offset) + (this.#countsHeldIds ? 0 : LIKELY_HELD_IDS));
     if (this.#isRefused || this.#freeId() !== undefined) return true;
-    // A client that disconnects may forget its open exchanges, and then refuse their PUBRELs too.
-    if (this.#client === "answers" || !this.session.outbox.window.hasOpenQos2) this.#askAhead();
+    if (this.#client === "answers" || this.#isQuiet) this.#askAhead();
     if (this.#client !== "silent") this.#awaitAnswer();
     return false;
+  }
+
+  /**
+   * A client that disconnects may forget its open exchanges, and then refuse their PUBRELs too. Restored
+   * ones do not count, because they can be given up, and a client may ignore them for good.
+   */
+  get #isQuiet(): boolean {
+    return !this.session.outbox.window.some((entry) =>
+      entry.qos === 2 && entry.state !== "withheld" && !this.restored.has(entry)
+    );
   }
 
   /** Returns undefined if the block is in flight to a client that takes no PUBREL for others. */
@@ -175,12 +180,11 @@ export class DoubtedIds {
     this.session.outbox.roomMade();
   }
 
-  /** @param hasEnded false if the broker is about to end the connection, as for a takeover or a stop */
-  detach(hasEnded: boolean): void {
+  detach(end: ConnectionEnd): void {
     const { lifetime, clientId } = this.session;
-    this.restored.detach(hasEnded);
-    if (this.restored.isGivenUp) lifetime.refusedReleases = PROVEN_REFUSAL;
-    else if (hasEnded && this.#client !== "answers" && this.#unanswered.size > 0) {
+    this.restored.detach(end);
+    if (this.restored.isGivenUp) lifetime.refusedReleases = MOST_REFUSALS;
+    else if (end !== "by the broker" && this.#client !== "answers" && this.#unanswered.size > 0) {
       if (++lifetime.refusedReleases === MOST_REFUSALS) {
         this.context.log.warn(
           "a client does not answer PUBRELs that it does not know, and gets no more",

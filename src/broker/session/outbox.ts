@@ -319,7 +319,7 @@ export class Outbox implements BurstReader {
    */
   takesAtOnce(qos: QoS, ahead = 0): boolean {
     const { window } = this;
-    if (!this.canSend()) return false;
+    if (!this.canSend() && !this.#isHeld) return false;
     if (ahead === 0 && (qos === 0 || window.size === 0)) return true;
     return window.size + ahead < window.receiveMaximum && window.fits(this.#waitingBytes);
   }
@@ -564,7 +564,9 @@ export class Outbox implements BurstReader {
    * that go to another client instead, such as another member of a consumer group.
    */
   detach(lost = false): void {
-    this.doubted?.detach(this.#link?.open === false);
+    this.doubted?.detach(
+      this.#link?.open !== false ? "by the broker" : lost ? "lost" : "DISCONNECT",
+    );
     this.#link = undefined;
     this.ackDelay = undefined;
     this.#batches = undefined;

@@ -245,8 +245,8 @@ export class Window {
     return this.#size - this.#withheld < this.#receiveMaximum && this.#size < LARGEST_PACKET_ID;
   }
 
-  get hasOpenQos2(): boolean {
-    return this.#places.some((entry) => entry?.qos === 2 && entry.state !== "withheld");
+  some(matches: (entry: WindowEntry) => boolean): boolean {
+    return this.#places.some((entry) => entry !== undefined && matches(entry));
   }
 
   get mayResend(): boolean {

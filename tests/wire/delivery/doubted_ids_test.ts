@@ -5,7 +5,7 @@ import { LAST_USUAL_ID, SPARE_BLOCK_IDS } from "../../../src/broker/session/wind
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { IN_USE_FILE } from "../../../src/storage/snapshot/files/file_names.ts";
 import { RecordedReport, STAMP } from "../../storage/migrate/support.ts";
-import { durable, publishedTwice, subscribed } from "../../support/clients.ts";
+import { durable, left, publishedTwice, subscribed } from "../../support/clients.ts";
 import { openDatabase } from "../../support/database.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { Receiver } from "../../support/receiver.ts";
@@ -326,9 +326,9 @@ Deno.test("D8.64 the PUBREL of an exchange that the client has finished is given
   await getsNewOnes(house, device, "events/x", SPARE_BLOCK_IDS + 5);
   assert.deepEqual([device.disconnects, house.lines(ENDED).length], [2, 1]);
   assert.deepEqual(house.rows("SELECT * FROM session_inflight WHERE offset = 1"), []);
-  await using next = await killedBeforePubcomp(house, device);
+  await using next = await killedBeforePubrel(house, device);
   await getsNewOnes(next, device, "events/x");
-  assert.deepEqual([device.disconnects, next.lines(ENDED).length], [2, 1]);
+  assert.deepEqual([device.disconnects, device.held.size, next.lines(ENDED)], [2, 0, []]);
 });
 
 /** Returns a broker that was killed while the PUBREL of a message was on its way. */
@@ -347,18 +347,47 @@ async function inVain(house, device, ms) {
   await house.away("device");
 }
 
-for (const ms of [0, 2_000, 30_000]) {
+for (const ms of [0, 600, 2_000, 2_600, 30_000]) {
   Deno.test(`D8.64 connections that fail after ${ms} ms cost no PUBREL`, async () => {
     await using old = await House.open(SQLITE);
     using device = await newDevice(old, "events/#");
     await using house = await killedBeforePubrel(old, device);
     for (let tries = 0; tries < 5; tries++) await inVain(house, device, ms);
     await device.connect(house);
-    await house.time.pass(250);
+    await house.time.pass(3_500);
     await device.readAll();
     assert.deepEqual([device.held.size, house.lines(ENDED)], [0, []]);
   });
 }
+
+Deno.test("D8.64 a device that leaves with a DISCONNECT and reads nothing keeps its PUBREL", async () => {
+  await using old = await House.open(SQLITE);
+  using device = await newDevice(old, "events/#");
+  await using house = await killedBeforePubrel(old, device);
+  for (const ms of [0, 900]) {
+    await device.connect(house);
+    await house.time.pass(ms);
+    await left(device.client);
+    await house.away("device");
+  }
+  await device.connect(house);
+  await device.readAll();
+  assert.deepEqual([device.held.size, house.lines(ENDED)], [0, []]);
+});
+
+Deno.test("D8.62 a restored PUBREL that the client ignores holds up no others", async () => {
+  await using old = await House.open(SQLITE);
+  using device = await newDevice(old, "events/#", "ignores");
+  await using house = await killedBeforePubcomp(old, device);
+  const payloads = await write(house, "events/x", "new", SPARE_BLOCK_IDS + 5);
+  await device.connect(house);
+  for (let visits = 0; visits < 3; visits++) {
+    await house.time.pass(4_500);
+    await device.readAll();
+    await device.reconnect();
+  }
+  assert.deepEqual(device.of("events/x"), ["done0", ...payloads]);
+});
 
 Deno.test("D8.64 nothing overtakes the resends that wait for a restored PUBREL", async () => {
   await using old = await House.open(SQLITE);

@@ -3,8 +3,8 @@ import type { ServerPacket } from "../../../support/mqtt_bytes.ts";
 import { TurnedAway } from "./client.ts";
 import { MqttReader } from "./mqtt_reader.ts";
 
-/** A client that has refused only the PUBRELs of new identifiers gets one try of the restored ones. */
-const MOST_DISCONNECTS = 3;
+/** Each of the two kills may bring two. */
+const MOST_DISCONNECTS = 4;
 
 export class StrictReader extends MqttReader {
   protected override handle(packet: ServerPacket): void {
