@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
+import { STOP_NUMBERS } from "../../../src/storage/database/start/stop_numbers.ts";
 import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
 import { MAGIC } from "../../../src/storage/snapshot/encoding/format.ts";
 import { VERSION } from "../../../src/version.ts";
@@ -24,13 +25,16 @@ const UNPACK_MS = patient(60_000);
 /** Tables of what a channel holds, which is what a migration moves. */
 const MOVED = ["records", "latest_values", "queue_items", "positions"];
 
-/** The rows of the channels. A migration rewrites the times on the cursors of the broadcast log. */
+/**
+ * The rows of the channels. A migration rewrites the times on the cursors of the broadcast log, and leaves
+ * the stop numbers behind.
+ */
 function moved(path: string): Record<string, unknown[]> {
   const rows = rowsOf(path);
   const found: Record<string, unknown[]> = {};
   for (const table of MOVED) {
     found[table] = rows[table].filter((row) =>
-      (row as { channel: string }).channel !== BROADCAST_LOG
+      ![BROADCAST_LOG, STOP_NUMBERS].includes((row as { channel: string }).channel)
     );
     assert.ok(found[table].length > 0, table);
   }
