@@ -17,14 +17,64 @@ begin_run() {
   PENDING=/var/lib/saguin-setup
   STAGE=/usr/lib/saguin-setup.tmp
   CHECK_UNIT=/run/systemd/system/saguin-check.service
-  RESTART=no RELOAD=no IS_CHANGING=no
+  RESTART=no RELOAD=no IS_CHANGING=no IS_UNINTERRUPTED=no
   # An interrupted run may have changed files that the running broker has not read.
   if [ -d "$PENDING" ]; then RESTART=yes; fi
   remove_temporary_files
   trap end_run EXIT
-  trap 'exit 1' HUP INT TERM PIPE
+  allow_signals
   mkdir -m 700 "$WORK"
   : >"$WORK/notes"
+}
+
+allow_signals() {
+  trap 'exit 1' HUP INT QUIT TERM PIPE
+  trap - TSTP
+}
+
+# uninterrupted COMMAND... runs a section that neither a signal nor failed output may end, such as that
+# between a stop and a start. Its programs inherit this. It runs in this shell and can ask nothing.
+# A failed command or die still ends the script, so call it as a plain command, and not in a condition.
+uninterrupted() {
+  if [ "$IS_UNINTERRUPTED" = yes ]; then
+    "$@"
+    return
+  fi
+  begin_uninterrupted
+  "$@" </dev/null
+  end_uninterrupted
+  allow_signals
+}
+
+begin_uninterrupted() {
+  trap '' HUP INT QUIT TERM PIPE TSTP
+  [ "$IS_UNINTERRUPTED" = no ] || return 0
+  IS_UNINTERRUPTED=yes run_relays='' run_pipe=/run/saguin-setup.pipe
+  exec 7>&1 8>&2
+  start_relay >&7
+  exec >"$run_pipe"
+  # One relay for both keeps the order of the lines.
+  if [ "$(stat -L -c %d:%i /proc/self/fd/7)" = "$(stat -L -c %d:%i /proc/self/fd/8)" ]; then
+    exec 2>&1
+  else
+    start_relay >&8
+    exec 2>"$run_pipe"
+  fi
+}
+
+# A relay shows what it reads from a new pipe, and goes on reading when nothing can be shown any more.
+start_relay() {
+  rm -f "$run_pipe"
+  mkfifo -m 600 "$run_pipe"
+  (exec <"$run_pipe" && { cat || cat >/dev/null; }) 2>/dev/null 9>&- &
+  run_relays="$run_relays $!"
+}
+
+end_uninterrupted() {
+  exec >&7 2>&8 7>&- 8>&-
+  rm -f "$run_pipe"
+  for run_relay in $run_relays; do wait "$run_relay" || :; done
+  IS_UNINTERRUPTED=no
 }
 
 begin_changes() {
@@ -48,9 +98,12 @@ remove_temporary_files() {
   rm -rf "$WORK" "$STAGE"
 }
 
+# A second Ctrl-C, or the terminal whose loss has ended the run, must not end this too.
 end_run() {
+  begin_uninterrupted
   remove_temporary_files
   if [ "$IS_CHANGING" = yes ]; then
     say "The setup is not finished. Run the same command again, which also shows any new passwords." >&2
   fi
+  end_uninterrupted
 }

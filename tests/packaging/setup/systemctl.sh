@@ -37,7 +37,7 @@ start() {
   umask 027
   # shellcheck disable=SC2046,SC2086 # The tests' units have no quotes.
   set -- setpriv --reuid "$user" --regid "$user" --init-groups \
-    env -i PATH="$PATH" CACHE_DIRECTORY=/var/cache/saguin $(values Environment) ${command#-}
+    env -i --default-signal PATH="$PATH" CACHE_DIRECTORY=/var/cache/saguin $(values Environment) ${command#-}
   if [ "$(value Type)" = oneshot ]; then
     "$@" </dev/null >"${output#file:}" 2>&1 9>&- || [ "$command" != "${command#-}" ]
   else
