@@ -69,8 +69,10 @@ release() {
   locked=
 }
 
+# A disk that reports no size is not full, though BusyBox says that it has 0 blocks free.
 room_is_short() { # BASE MEBIBYTES
-  free=$(df -Pk -- "$1" 2>/dev/null | sed -n 's/.* \([0-9][0-9]*\)  *[0-9][0-9]*% .*/\1/p')
+  free=$(df -Pk -- "$1" 2>/dev/null |
+    sed -n 's/.* [1-9][0-9]*  *[0-9][0-9]*  *\([0-9][0-9]*\)  *[0-9][0-9]*% .*/\1/p')
   [ -n "$free" ] && [ "$free" -lt $(($2 * 1024)) ]
 }
 

@@ -138,8 +138,9 @@ export class Dashboard {
   providers() {
     return this.collector.providers().map((provider) => {
       const disk = this.deps.problems.disks.of(provider.name);
+      const space = disk?.size ? { disk_free: disk.available, disk_size: disk.size } : undefined;
       const backup = this.deps.lastBackup?.(provider.name);
-      return { ...providerRow(provider), disk_free: disk?.free, disk_size: disk?.size, ...backup };
+      return { ...providerRow(provider), ...space, ...backup };
     });
   }
 

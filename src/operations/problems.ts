@@ -7,7 +7,7 @@ import { type FailedChecksums, type Provider, roomForPublishes } from "../storag
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/errors/damage.ts";
-import { lowDiskBytes } from "../storage/sqlite/file/free_space.ts";
+import { lowDiskBytes } from "../platform/free_space.ts";
 
 /** A failed checksum, garbled state or a pulled-back position is a problem for so long. */
 const SHOWN_MS = 86_400_000;
@@ -152,8 +152,8 @@ export class ProblemList {
     if (this.disks.folderOf(name) === undefined) return;
     const disk = this.disks.of(name);
     if (disk === undefined) yield doubt("disk", name);
-    else if (disk.free < lowDiskBytes(disk.size)) {
-      const left = Math.floor(100 * disk.free / disk.size);
+    else if (disk.available < lowDiskBytes(disk.size)) {
+      const left = Math.floor(100 * disk.available / disk.size);
       yield critical("disk", name, `The disk of storage ${name} has ${left}% left`);
     }
   }

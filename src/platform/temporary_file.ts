@@ -1,6 +1,6 @@
-import { statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Slots } from "./async/slots.ts";
+import { measureDisk } from "./free_space.ts";
 import { errorText } from "./log/log.ts";
 import { temporaryFolder } from "./temporary_folder.ts";
 
@@ -46,8 +46,8 @@ export class TemporaryFile implements Disposable {
   /** No other read or write of the file may be pending. */
   append(bytes: Uint8Array): Promise<void> {
     return operation(async () => {
-      const { bavail, bsize } = await statfs(this.folder);
-      if (bytesOfAllFiles + 2 * bytes.length > bavail * bsize) {
+      const { available } = await measureDisk(this.folder);
+      if (bytesOfAllFiles + 2 * bytes.length > available) {
         throw new Error(`${this.folder} has too little free space`);
       }
       this.file.seekSync(this.#size, Deno.SeekMode.Start);

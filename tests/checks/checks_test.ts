@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { fileUrls } from "./file_urls.ts";
+import { freeSpace } from "./free_space.ts";
 import { guide } from "./guide.ts";
 import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
@@ -63,6 +64,8 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [layers, "src/new/c.ts", "", "is in no row"],
   [iteration, LOW, "select.iterate(1);", "would take an error for the last row"],
   [iteration, LOW, 'select[few ? "all" : "iterate"](1);', "would take an error for the last row"],
+  [freeSpace, LOW, "await fs.statfs(folder);", "would take a disk without a size for full"],
+  [freeSpace, LOW, "const { statfsSync: ask } = fs;", "use src/platform/free_space.ts"],
   [loading, LOW, '\nimport {\n  a,\n} from "../../http/a.ts";', "loads src/http/a.ts"],
   [loading, LOW, '\nexport * from "jose";', "loads jose"],
   [loading, "worker.ts", 'import "node:fs";', "loads node:fs into every storage thread"],

@@ -6,6 +6,7 @@
  */
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { fileUrls } from "./file_urls.ts";
+import { freeSpace } from "./free_space.ts";
 import { guide } from "./guide.ts";
 import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
@@ -25,6 +26,7 @@ const CHECKS = [
   loading,
   importedNames,
   iteration,
+  freeSpace,
   links,
   guide,
   paths,

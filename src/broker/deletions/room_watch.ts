@@ -1,10 +1,9 @@
-import { statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { ProviderConfiguration } from "../../config/configuration.ts";
+import { measureDisk } from "../../platform/free_space.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { type Provider, roomForPublishes, type WriteWatcher } from "../../storage/contract.ts";
-import { freeSpaceOf } from "../../storage/sqlite/file/free_space.ts";
 import type { Context } from "../context.ts";
 
 /** Other programs fill a disk too, and not every write is a publish. */
@@ -100,9 +99,8 @@ function beyondMargin(room: BoundedRoom | undefined): number {
 
 /** Returns undefined if the disk does not tell. Its first refusal then shows that it is full. */
 function diskOf(folder: string): Promise<BoundedRoom | undefined> {
-  return statfs(folder).then((found) => {
-    const { available, forRoot } = freeSpaceOf(found);
+  return measureDisk(folder).then(({ available, forRoot, size }) => {
     const free = available + (Deno.uid() === 0 ? forRoot : 0) - DISK_KEPT_BYTES;
-    return { size: found.blocks * found.bsize, free };
+    return { size, free };
   }, () => undefined);
 }

@@ -1,8 +1,9 @@
 /** Backs up each database before an upgrade. The copies lie apart, so no rotation deletes them. */
-import { existsSync, statfsSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { dirname } from "node:path/posix";
 import type { Configuration } from "../../config/configuration.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
+import { measureDiskSync } from "../../platform/free_space.ts";
 import { fileTime } from "../../storage/backup/names.ts";
 import { sizeOf } from "../../storage/sqlite/workers/connection/connection.ts";
 import type { Dependencies } from "../main.ts";
@@ -29,8 +30,8 @@ export async function backUpForUpgrade(
   for (const { name, filePath, backupDir } of providers.filter((it) => it.type === "sqlite")) {
     if (sizeOf(filePath) === 0) continue;
     const parent = backupDir !== undefined && existsSync(backupDir) ? backupDir : dirname(filePath);
-    const { bavail, bsize } = statfsSync(parent);
-    if (bavail * bsize < sizeOf(filePath) + sizeOf(`${filePath}-wal`) + SPARE_BYTES) {
+    const { available } = measureDiskSync(parent);
+    if (available < sizeOf(filePath) + sizeOf(`${filePath}-wal`) + SPARE_BYTES) {
       throw new Error(`${parent} has too little room for a copy of ${filePath}`);
     }
     const folder = `${parent}/before-upgrade`;

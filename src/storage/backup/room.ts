@@ -1,9 +1,7 @@
 /** Decides whether a copy of a database fits on its disk. */
-import { statfsSync } from "node:fs";
-import { statfs } from "node:fs/promises";
 import { behindLinks } from "../../platform/files.ts";
+import { lowDiskBytes, measureDisk, measureDiskSync } from "../../platform/free_space.ts";
 import { lookAt, refusal } from "../migrate/steps/places.ts";
-import { freeSpaceOf, lowDiskBytes } from "../sqlite/file/free_space.ts";
 
 /** A backup on the database's own disk leaves this much free, so the broker can keep writing. */
 const LEFT_FOR_BROKER_BYTES = 32 * 1024 * 1024;
@@ -19,16 +17,15 @@ export const FAT_LIMIT = "FAT32 holds no file of 4 GiB or more; use a disk with 
  */
 export function bytesToKeepFree(folder: string, dataFolders: readonly string[]): number {
   if (!dataFolders.some((each) => sharesDisk(folder, each))) return 0;
-  const { blocks, bsize } = statfsSync(folder);
-  return Math.ceil(lowDiskBytes(blocks * bsize));
+  return Math.ceil(lowDiskBytes(measureDiskSync(folder).size));
 }
 
 function sharesDisk(folder: string, other: string): boolean {
   if (lookAt(other) === undefined) return false;
   if (Deno.statSync(folder).dev === Deno.statSync(other).dev) return true;
   // Each subvolume has a device number of its own.
-  const [a, b] = [statfsSync(folder), statfsSync(other)];
-  return a.type === BTRFS && b.type === BTRFS && a.blocks === b.blocks;
+  const [a, b] = [measureDiskSync(folder), measureDiskSync(other)];
+  return a.type === BTRFS && b.type === BTRFS && a.size === b.size;
 }
 
 /** Judges by the sizes of the files. The log is copied too, and may then enlarge the copy. */
@@ -36,7 +33,7 @@ export function surelyFits(source: string, folder: string, keepFree: number): bo
   const real = behindLinks(source);
   const [bytes, logBytes] = [real, `${real}-wal`].map((path) => lookAt(path)?.size ?? 0);
   const spare = Math.max(keepFree, Math.min(bytes + logBytes, LEFT_FOR_BROKER_BYTES));
-  return freeSpaceOf(statfsSync(folder)).available >= bytes + 2 * logBytes + spare;
+  return measureDiskSync(folder).available >= bytes + 2 * logBytes + spare;
 }
 
 /** Measures the disk now. The returned check keeps a backup from filling the broker's disk. */
@@ -44,9 +41,9 @@ export function spaceCheck(
   source: string,
   folder: string,
   keepFree = 0,
-  disk = statfsSync(folder),
+  disk = measureDiskSync(folder),
 ): (bytes: number) => void {
-  const { available } = freeSpaceOf(disk);
+  const { available } = disk;
   const shared = Deno.statSync(source).dev === Deno.statSync(folder).dev;
   const logBytes = lookAt(`${source}-wal`)?.size ?? 0;
   return (bytes) => {
@@ -65,7 +62,7 @@ export function spaceCheck(
 /** Call it before each write, since the broker and other programs fill the disk meanwhile. */
 export async function demandRoom(folder: string, bytes: number, keepFree: number): Promise<void> {
   if (keepFree === 0) return;
-  demandLeft(folder, freeSpaceOf(await statfs(folder)).available, bytes, keepFree);
+  demandLeft(folder, (await measureDisk(folder)).available, bytes, keepFree);
 }
 
 function demandLeft(folder: string, available: number, bytes: number, keepFree: number): void {

@@ -24,7 +24,7 @@ import { CheckpointScheduler } from "./loop/checkpoint_scheduler.ts";
 import type { AddedStores, Failure, WorkerReply } from "../database/requests/messages.ts";
 import type { Opened, OpenWriter, WriterRequest } from "./messaging/file_messages.ts";
 import { ReadPool } from "../database/requests/read_pool.ts";
-import { LOW_SPACE_BYTES } from "./file/free_space.ts";
+import { LOW_SPACE_BYTES } from "../../platform/free_space.ts";
 import { availableBeside, SpaceWatch } from "./loop/space_watch.ts";
 import { Threads } from "./loop/threads.ts";
 import type { WorkerLink } from "./loop/worker_link.ts";

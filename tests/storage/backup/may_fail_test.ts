@@ -110,7 +110,7 @@ Deno.test("backup_may_fail", async (context) => {
 });
 
 Deno.test("a copy of 4 GiB is refused on FAT32 alone, before it is written", () => {
-  const disk = { bsize: 2 ** 30, blocks: 32, bfree: 32, bavail: 32 };
+  const disk = { available: 2 ** 35, forRoot: 0, size: 2 ** 35 };
   const on = (type) => spaceCheck(import.meta.filename, ".", 0, { ...disk, type });
   on(0x4d44)(2 ** 32 - 4096);
   on(0x2011bab0)(2 ** 32);

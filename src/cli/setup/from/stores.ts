@@ -1,5 +1,4 @@
 /** Checks and copies a source's databases and snapshots. Nothing here adds a file beside them. */
-import { statfsSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
 import { checkDatabase } from "../../../storage/damage/check/check_database.ts";
 import { neverHadLog } from "../../../storage/damage/files/log_file.ts";
@@ -10,7 +9,7 @@ import {
   MANIFEST_FILE,
 } from "../../../storage/snapshot/files/file_names.ts";
 import { SQLITE_BUSY, sqliteCode } from "../../../storage/sqlite/errors/result_codes.ts";
-import { freeSpaceOf } from "../../../storage/sqlite/file/free_space.ts";
+import { measureDiskSync } from "../../../platform/free_space.ts";
 import { firstReadFailure } from "../../../storage/sqlite/workers/connection/connection.ts";
 import { AMQP_TABLES } from "../../../storage/sqlite/workers/schema/amqp_schema.ts";
 import {
@@ -49,7 +48,7 @@ export function bytesOfStore(store: string): number {
 }
 
 export function demandRoom(folder: string, bytes: number): void {
-  const { available } = freeSpaceOf(statfsSync(stepsTo(folder).findLast(entryAt) ?? "/"));
+  const { available } = measureDiskSync(stepsTo(folder).findLast(entryAt) ?? "/");
   const needed = bytes + LEFT_FREE_BYTES;
   if (available >= needed) return;
   throw new CannotCarry(

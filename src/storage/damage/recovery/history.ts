@@ -1,10 +1,9 @@
 /** What the broker remembers of its salvages. It is a file, since the database cannot be trusted. */
-import { statfsSync } from "node:fs";
 import { basename, dirname } from "node:path/posix";
 import { inheritOwner } from "../../../platform/file_owner.ts";
 import { inodeAt, replaceFile } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import { freeSpaceOf } from "../../sqlite/file/free_space.ts";
+import { measureDiskSync } from "../../../platform/free_space.ts";
 import { sizeOf } from "../../sqlite/workers/connection/connection.ts";
 
 /** Power cuts may interrupt many attempts, but one that kills the process must not go on for ever. */
@@ -96,6 +95,6 @@ export function obstacleAtStart(
   }
   if (isReset) return undefined;
   const needed = sizeOf(path) + sizeOf(`${path}-wal`) + SPARE_BYTES;
-  const { available } = freeSpaceOf(statfsSync(dirname(path)));
+  const { available } = measureDiskSync(dirname(path));
   return available < needed ? "the disk has no room for a copy" : undefined;
 }

@@ -3,7 +3,6 @@
  * is a hard link where possible, since a small disk has no room for a third copy.
  */
 import { Buffer } from "node:buffer";
-import { statfsSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
 import { dirname } from "node:path/posix";
 import { inheritOwner } from "../../../platform/file_owner.ts";
@@ -41,7 +40,7 @@ import { BadBlocks, demandSomeBlock } from "../files/disk.ts";
 import { BEFORE_SECOND_READ_MS } from "../files/second_read.ts";
 import { FailedReads, fails, FailureHasPassed } from "./failed_reads.ts";
 import { isFailedRead, mayPass } from "../../sqlite/errors/result_codes.ts";
-import { freeSpaceOf } from "../../sqlite/file/free_space.ts";
+import { measureDiskSync } from "../../../platform/free_space.ts";
 import { openDatabase } from "../../sqlite/file/open_database.ts";
 
 /** A row of `sqlite_schema`. */
@@ -136,7 +135,7 @@ export class DamagedFile {
 
   #hasLogAndRoom(): boolean {
     const logged = sizeOf(`${this.source}-wal`);
-    const { available } = freeSpaceOf(statfsSync(dirname(this.path)));
+    const { available } = measureDiskSync(dirname(this.path));
     return logged > LOG.headerBytes && available > 2 * (sizeOf(this.source) + logged);
   }
 

@@ -1,7 +1,6 @@
-import { statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import { freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../file/free_space.ts";
+import { LOW_SPACE_BYTES, measureDisk, UNKNOWN_SPACE } from "../../../platform/free_space.ts";
 
 const CHECK_EVERY_MS = 1000;
 /**
@@ -14,7 +13,7 @@ const CHECK_FAST_MS = 100;
  * Returns the free bytes on the file system of a database, or Infinity if it does not report them.
  */
 export async function availableBeside(filePath: string): Promise<number> {
-  const { available } = await statfs(dirname(filePath)).then(freeSpaceOf, () => UNKNOWN_SPACE);
+  const { available } = await measureDisk(dirname(filePath)).catch(() => UNKNOWN_SPACE);
   return available;
 }
 

@@ -3,6 +3,7 @@
  * and upgraded databases always have the same schema.
  */
 import type { DatabaseSync } from "node:sqlite";
+import { measureDiskSync } from "../../../../platform/free_space.ts";
 import type { Say } from "../../messaging/file_messages.ts";
 
 /** The changes that upgrade the schema by one version. Never edit a step that has been released. */
@@ -81,10 +82,7 @@ function checkRoom(
       needed += 2 * Number(Object.values(database.prepare(writes).get()!)[0]);
     }
   }
-  // A static import of this module would cost each worker thread megabytes at every start.
-  const { statfsSync } = globalThis.process.getBuiltinModule("node:fs");
-  const { bavail, bsize } = statfsSync(filePath);
-  const free = bavail * bsize;
+  const free = measureDiskSync(filePath).available;
   if (free >= needed) return;
   throw new Error(
     `the upgrade of this file needs ${needed} bytes on its disk, and ${free} are free; ` +

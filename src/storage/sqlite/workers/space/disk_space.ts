@@ -5,10 +5,10 @@ import type { ReserveShare } from "../../../database/writes/reserve.ts";
 import type { Say } from "../../messaging/file_messages.ts";
 import {
   type FreeSpace,
-  freeSpaceOf,
   LOW_SPACE_BYTES,
+  measureDiskSync,
   UNKNOWN_SPACE,
-} from "../../file/free_space.ts";
+} from "../../../../platform/free_space.ts";
 import {
   BUSY_TIMEOUT_MS,
   isFull,
@@ -60,10 +60,8 @@ const NO_WAIT_MS = 5_000;
 const CHECKPOINT_POLL_MS = 5;
 
 function measureSpace(filePath: string): FreeSpace {
-  // A static import of this module would cost each worker thread megabytes at every start.
-  const { statfsSync } = globalThis.process.getBuiltinModule("node:fs");
   try {
-    return freeSpaceOf(statfsSync(filePath));
+    return measureDiskSync(filePath);
   } catch {
     // The file was moved away, which the provider reports, or its file system has no such call.
     return UNKNOWN_SPACE;
