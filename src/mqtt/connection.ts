@@ -274,7 +274,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     // The bridge of a saguin understands the codes, and tries again by itself.
     const resends = this.level === 5 && !request.saguin &&
       (claim.expiry > 0 || !request.cleanStart);
-    if (resends && this.#broker.context.withholdsAnswers) this.#answers.withholder = this.#requests;
+    if (resends && this.#broker.context.withholdsAnswers) this.#requests.withholdAnswers();
     this.#state = "connected";
     this.keepAlive.start(login.keepAlive);
     this.#broker.context.log.info("a client connected", {

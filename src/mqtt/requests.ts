@@ -2,7 +2,7 @@ import { LONGEST_DEBT_MS, type OverRate, type PublishRates } from "../auth/publi
 import { retainedAhead } from "../broker/broadcast/retained.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
 import type { ClientLink } from "../broker/session/link.ts";
-import { type FailedWrite, NO_ANSWER, Reason, type Refusal } from "../broker/refusals/reason.ts";
+import { NO_ANSWER, Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal, refusedPublish, slowedPublisher } from "../broker/refusals/refusing.ts";
 import { DROPPED } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -24,10 +24,10 @@ import type { PacketInput } from "./reading.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { traceReceived } from "./tracing.ts";
 import { openUnsubscribe, Unsubscribes } from "./unsubscribes.ts";
+import { Withholding } from "./withholding.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
-import { UnansweredPublishes } from "../broker/publishing/unanswered.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 import {
   cleanupBeforePublish,
@@ -87,8 +87,7 @@ export class Requests {
   /** How long retained messages may already have delayed the packets that are still unread. */
   #heldMs = 0;
   #unsubscribes: Unsubscribes | undefined;
-  /** The packet identifiers of the PUBREL packets that wait for storage to recover, in order. */
-  #waitingReleases: Set<number> | undefined;
+  #withholding: Withholding | undefined;
 
   constructor(
     private readonly broker: MqttCore,
@@ -99,6 +98,19 @@ export class Requests {
     private readonly bridge: boolean,
   ) {
     this.#rates = broker.access.broadRates;
+  }
+
+  /** Call it for a client that sends an unanswered publish again on its next connection. */
+  withholdAnswers(): void {
+    const { broker, session, link, answers } = this;
+    const release = (packetId: number) => this.#release(packetId);
+    answers.withholder = this.#withholding = new Withholding(
+      broker,
+      session,
+      link,
+      answers,
+      release,
+    );
   }
 
   // -------------------------------------------------------------------------------------- publish
@@ -369,7 +381,7 @@ export class Requests {
       else packets.pubrec(packetId);
     } else {
       if (kind === 2) this.#unreleased?.delete(packetId);
-      if (refusal.unavailable !== undefined && this.answers.withholder !== undefined) return;
+      if (refusal.unavailable !== undefined && this.#withholding !== undefined) return;
       const explanation = { reasonString: refusal.reason };
       if (kind === 1) packets.puback(packetId, refusal.code, explanation);
       else packets.pubrec(packetId, refusal.code, explanation);
@@ -381,10 +393,7 @@ export class Requests {
   release({ packetId }: AcknowledgementPacket): boolean {
     const { pacing } = this;
     this.#unreleased?.delete(packetId);
-    if (this.#waitingReleases !== undefined) {
-      this.#waitingReleases.add(packetId);
-      return true;
-    }
+    if (this.#withholding?.queuesRelease(packetId)) return true;
     pacing.releases();
     void this.#release(packetId).finally(() => pacing.released());
     return !pacing.full;
@@ -412,51 +421,9 @@ export class Requests {
   }
 
   #releaseFailed(packetId: number, refusal: Refusal): void {
-    const { unavailable } = refusal;
-    if (!unavailable || !this.answers.withholder) return this.link.end(refusal);
-    (this.#waitingReleases ??= new Set()).add(packetId);
-    this.broker.exactlyOnce.keepHolds(this.session);
-    this.withhold(unavailable, packetId, 0);
-  }
-
-  /**
-   * Notes that a packet gets no answer, so that the connection is closed when storage has recovered.
-   * Returns false if it is to get its code after all.
-   */
-  withhold(write: FailedWrite, packetId: number, bytes: number): boolean {
-    const { answers, broker: { context, publisher } } = this;
-    if (!this.link.open) return true;
-    const now = context.clock.monotonic();
-    const client = context.counters.waitingClients.published(this.session.clientId, now);
-    if (client.isTooLarge(write, packetId, bytes, now)) return false;
-    if (answers.withheld === undefined) {
-      answers.withheld = new UnansweredPublishes(
-        publisher.probesOf,
-        () => void this.#recover(),
-        client,
-      );
-      context.log.warn("a client's publishes get no answer until storage works again", {
-        client: this.session.clientId,
-        provider: write.provider.name,
-        error: write.failure.message,
-      });
-    }
-    answers.withheld.add(write, bytes);
-    return true;
-  }
-
-  /** Releases come first, because a session that ends with its connection would lose its holds. */
-  async #recover(): Promise<void> {
-    const { answers: { withheld }, link } = this;
-    withheld!.stopWaiting();
-    if (!link.open) return;
-    const packetIds = [...this.#waitingReleases ?? []];
-    this.#waitingReleases = undefined;
-    await Promise.all(packetIds.map((packetId) => this.#release(packetId)));
-    if (!link.open) return;
-    if (this.#waitingReleases !== undefined) return withheld!.waitAgain();
-    withheld!.client.askedToResend();
-    link.closeForResend();
+    if (refusal.unavailable && this.#withholding) {
+      this.#withholding.releaseFailed(refusal.unavailable, packetId);
+    } else this.link.end(refusal);
   }
 
   // ---------------------------------------------------------------------- subscribe and unsubscribe
