@@ -1,13 +1,12 @@
 import { Reason } from "../broker/refusals/reason.ts";
 import type { PeerAddress } from "../config/values/peer.ts";
+import { saysReadOnly } from "../mqtt/peers/storage_label.ts";
 import { errorText } from "../platform/log/log.ts";
 import { dial } from "./client/dial.ts";
 import { currentSecrets } from "./client/secrets.ts";
 import type { PeerAcknowledgement } from "./client/server_packets.ts";
 import type { BridgeContext } from "./context.ts";
 
-/** A saguin has one code for all failed writes, so only SQLite's words tell a bad disk from a bad row. */
-const READ_ONLY = /^storage .*: (disk I\/O error|attempt to write a readonly database)$/;
 /** A bridge does not come back by itself, so it must not leave for a passing error. */
 const LASTING_MS = 3_000;
 const MOST_TOPICS = 64;
@@ -31,7 +30,7 @@ export class SpareSearch {
     const since = this.#refusedAt.get(topic);
     if (answer.code < 0x80 && since !== undefined) return this.reset();
     if (answer.code !== Reason.ImplementationSpecificError) return;
-    if (!READ_ONLY.test(answer.properties.reasonString ?? "")) return;
+    if (!saysReadOnly(answer.properties)) return;
     const now = clock.monotonic();
     if (since === undefined) {
       if (this.#refusedAt.size < MOST_TOPICS) this.#refusedAt.set(topic, now);

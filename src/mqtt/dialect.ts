@@ -1,3 +1,4 @@
+import type { Refusal } from "../broker/refusals/reason.ts";
 import type { BorrowedDelivery, ClientLink } from "../broker/session/link.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { Headers } from "../storage/record.ts";
@@ -18,6 +19,8 @@ export interface Dialect {
   ) => boolean;
   /** Returns the delivery with the properties that `deliver` would give it, for measuring. */
   readonly asSent: (delivery: BorrowedDelivery) => BorrowedDelivery;
+  /** Returns the User Properties of the answer to a refused publish. */
+  readonly explain?: (refusal: Refusal) => Headers | undefined;
   /** Called when the connection has got its session. */
   connected?(session: Session, link: ClientLink): void;
   /** Handles a PUBLISH and returns true, if it belongs to an extension and is no message. */

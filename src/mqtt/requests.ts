@@ -382,7 +382,8 @@ export class Requests {
     } else {
       if (kind === 2) this.#unreleased?.delete(packetId);
       if (refusal.unavailable !== undefined && this.#withholding !== undefined) return;
-      const explanation = { reasonString: refusal.reason };
+      const userProperties = this.link.dialect.explain?.(refusal);
+      const explanation = { reasonString: refusal.reason, ...userProperties && { userProperties } };
       if (kind === 1) packets.puback(packetId, refusal.code, explanation);
       else packets.pubrec(packetId, refusal.code, explanation);
     }

@@ -16,6 +16,7 @@ import type { OutputQueue } from "../output_queue.ts";
 import type { PublishPacket } from "../packet.ts";
 import { BatchReader } from "./batch_reader.ts";
 import { BatchWriter } from "./batch_writer.ts";
+import { storageLabel } from "./storage_label.ts";
 
 /** Gives the bridge of another saguin its dialect, and every other client plain MQTT. */
 export function dialectsOf(peers: Peers): DialectOf {
@@ -29,6 +30,7 @@ export function dialectsOf(peers: Peers): DialectOf {
 class PeerDialect implements Dialect {
   readonly greeting: Headers;
   readonly nested: BatchReader | undefined;
+  readonly explain = storageLabel;
   readonly #batch: BatchWriter | undefined;
   readonly #since: Nanoseconds;
 

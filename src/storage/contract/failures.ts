@@ -32,8 +32,11 @@ export class DiskFull extends StorageFailure {
   }
 }
 
+/** The disk of a SQLite file has reported an error, for example because it was pulled out. */
+export class DiskError extends StorageFailure {}
+
 /** The disk of a SQLite file fails its writes, as it does once the kernel has made it read-only. */
-export class DiskReadOnly extends StorageFailure {}
+export class DiskReadOnly extends DiskError {}
 
 /** Another program has held the write lock of a SQLite file for longer than `lock_timeout`. */
 export class LockTimeout extends StorageFailure {}

@@ -414,7 +414,8 @@ export interface Failure {
    * the configured limit `max_bytes`.
    */
   readonly diskFull?: true;
-  /** Only SQLite sets these two, for `DiskReadOnly` and `LockTimeout`. */
+  /** Only SQLite sets these three, for `DiskError`, `DiskReadOnly` and `LockTimeout`. */
+  readonly diskError?: true;
   readonly readOnly?: true;
   readonly lockTimeout?: true;
 }

@@ -1,5 +1,6 @@
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import {
+  DiskError,
   DiskFull,
   DiskReadOnly,
   LockTimeout,
@@ -32,15 +33,15 @@ export interface PendingOutcome {
   tell(turn: SettleBudget): boolean;
 }
 
-export function errorOf(
-  { kind, text, unstorable, unavailable, diskFull, readOnly, lockTimeout, damage }: Failure,
-): StorageFailure {
-  if (damage) return new StorageDamaged(damage);
-  if (diskFull) return new DiskFull(text);
-  if (readOnly) return new DiskReadOnly(kind, text);
-  if (lockTimeout) return new LockTimeout(kind, text);
-  if (unavailable) return new StorageUnavailable(kind, text);
-  return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
+export function errorOf(failure: Failure): StorageFailure {
+  const { kind, text } = failure;
+  if (failure.damage) return new StorageDamaged(failure.damage);
+  if (failure.diskFull) return new DiskFull(text);
+  if (failure.readOnly) return new DiskReadOnly(kind, text);
+  if (failure.diskError) return new DiskError(kind, text);
+  if (failure.lockTimeout) return new LockTimeout(kind, text);
+  if (failure.unavailable) return new StorageUnavailable(kind, text);
+  return failure.unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 
 /**

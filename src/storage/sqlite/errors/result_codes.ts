@@ -3,6 +3,7 @@
 export const SQLITE_ERROR = 1;
 export const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
+export const SQLITE_IOERR = 10;
 export const SQLITE_CORRUPT = 11;
 export const SQLITE_FULL = 13;
 const SQLITE_CANTOPEN = 14;

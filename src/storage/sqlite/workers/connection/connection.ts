@@ -7,6 +7,7 @@ import {
   isFailedRead,
   isFailedWrite,
   isReadOnly,
+  SQLITE_IOERR,
   SQLITE_IOERR_READ,
   sqliteCode,
   suggestsFailedRead,
@@ -73,6 +74,7 @@ export function failureOf(error: unknown, filePath: string): Failure {
   return {
     kind: full ? "full" : "failed",
     text: full ? `storage ${filePath}: no room left` : `storage ${filePath}: ${text}`,
+    ...sqliteCode(error) === SQLITE_IOERR && { diskError: true },
     ...isFailedWrite(error) && { readOnly: true },
     ...sqliteCode(error) === SQLITE_BUSY && { lockTimeout: true },
     ...showsDamage(error) && { damage: `storage ${filePath}: ${errorText(error)}${why}` },

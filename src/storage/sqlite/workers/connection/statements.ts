@@ -4,6 +4,7 @@
  */
 import type { DatabaseSync, SQLInputValue, SQLOutputValue, StatementSync } from "node:sqlite";
 import { collectGarbage } from "../../../../platform/memory/garbage.ts";
+import { SQLITE_IOERR } from "../../errors/result_codes.ts";
 
 /** The limit for one connection. A statement on a table with generated columns takes tens of KiB. */
 export const MOST_STATEMENTS = 256;
@@ -11,7 +12,6 @@ export const MOST_STATEMENTS = 256;
 const EVICTED_AT_ONCE = 64;
 /** The runtime keeps some bytes for each iteration until the statement is freed. */
 const MOST_ITERATIONS = 10_000;
-const SQLITE_IOERR = 10;
 
 type RowForm = "objects" | "arrays" | "bigints" | "bigint arrays";
 type StatementCache = Map<string, CacheEntry>;
