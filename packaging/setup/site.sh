@@ -102,6 +102,11 @@ draft_site() {
   printf %s "$PHONE" >"$WORK/phone"
   step site --file="$CONFIG" --output="$WORK/saguin.yaml" --site="$SITE" --backup-dir="$BACKUP_DIR" \
     --backup-files="$BACKUP_FILES" --tls="$TLS" --remote-page="$REMOTE_PAGE" --phone-file="$WORK/phone" >"$WORK/draft"
+  fact included "$WORK/draft" | while read -r _ site_file; do
+    # The folder's owner could put a link there, through which root would write.
+    [ "$(stat -Lc %u "${site_file%/*}/")" = 0 ] ||
+      die "$site_file has backup_dir, but its folder is not root's, so nothing was changed. Move it to $ETC."
+  done
 }
 
 # A client may have stored something while the questions were asked, or the source was checked.
@@ -173,18 +178,36 @@ restore_site() {
 # The configuration comes last, so that a site either has all its files or counts as new.
 write_site() {
   if [ "$SITE" = new ]; then
-    step logins "$ETC" "$PENDING"
-    chgrp "$SERVICE_USER" "$ETC/users.passwd" "$ETC/operators.passwd"
-    chmod g+r "$ETC/users.passwd" "$ETC/operators.passwd"
-    sync -f "$ETC"
-  elif cmp -s "$WORK/saguin.yaml" "$CONFIG"; then
-    return 0
-  elif [ "$NEW_BACKUP_FOLDER" = no ]; then
+    make_logins users.passwd operators.passwd
+  else
+    if [ "$(fact adds_operator "$WORK/draft")" = yes ]; then make_logins operators.passwd; fi
+    write_included_files
+    if cmp -s "$WORK/saguin.yaml" "$CONFIG"; then return 0; fi
     # A failed check puts this back, but never the name of a backup folder that the unit no longer opens.
-    cp "$CONFIG" "$WORK/former.yaml"
+    if [ "$NEW_BACKUP_FOLDER" = no ]; then cp "$CONFIG" "$WORK/former.yaml"; fi
   fi
   write_configuration "$WORK/saguin.yaml"
   RESTART=yes
+}
+
+# make_logins FILE... makes those of the site's password files that are missing.
+make_logins() {
+  step logins "$ETC" "$PENDING" "$@"
+  for site_file; do
+    chgrp "$SERVICE_USER" "$ETC/$site_file"
+    chmod g+r "$ETC/$site_file"
+  done
+  sync -f "$ETC"
+}
+
+# A provider, and so its backup folder, may be written in an included file.
+write_included_files() {
+  fact included "$WORK/draft" >"$WORK/included"
+  while read -r site_number site_file; do
+    site_file=$(readlink -f "$site_file")
+    write_file "$site_file" "$(stat -c %u:%g "$site_file")" "$(stat -c %a "$site_file")" <"$WORK/saguin.yaml.$site_number"
+    RESTART=yes
+  done <"$WORK/included"
 }
 
 # Others may not read it, because a phone's URL is a secret.

@@ -1,4 +1,4 @@
-/** The step `logins FOLDER PENDING-FOLDER`, which makes the password files that are missing. */
+/** The step `logins FOLDER PENDING-FOLDER FILE...`, which makes those password files if they are missing. */
 import { existsSync } from "node:fs";
 import { replaceFile } from "../../platform/files.ts";
 import { firstLogin, newPassword, OPERATOR, USER } from "../init.ts";
@@ -9,9 +9,9 @@ import { writePasswordFile } from "../passwd.ts";
  * Each password is stored for the script's report before its hash is. So whenever a run is
  * interrupted, the next one can still show it.
  */
-export async function loginsStep([folder, pending]: readonly string[]): Promise<number> {
+export async function loginsStep([folder, pending, ...files]: readonly string[]): Promise<number> {
   for (const [user, name] of [[USER, USERS_FILE], [OPERATOR, OPERATORS_FILE]]) {
-    if (existsSync(`${folder}/${name}`)) continue;
+    if (!files.includes(name) || existsSync(`${folder}/${name}`)) continue;
     const password = newPassword();
     replaceFile(`${pending}/${user}.password`, new TextEncoder().encode(password), 0o600);
     writePasswordFile(`${folder}/${name}`, await firstLogin(user, password));

@@ -1,14 +1,17 @@
 /**
  * The step `site`. It writes the configuration that the site should have to `--output`, and prints
- * the ports that this adds.
+ * the ports that this adds. A changed included file goes beside that, with a number after its name.
  */
+import { dirname } from "node:path/posix";
 import { parseArgs } from "node:util";
 import type { Configuration } from "../../config/configuration.ts";
-import { loadConfiguration } from "../../config/load.ts";
 import { listenersOf } from "../../server/dry_run/ports.ts";
+import { OPERATORS_FILE } from "../init_template.ts";
 import type { Dependencies } from "../main.ts";
+import { factLines } from "./facts.ts";
 import { phoneUrl } from "./phone.ts";
-import { changedSite } from "./site_changes.ts";
+import { changeSite } from "./site_changes.ts";
+import { SiteFiles } from "./site_files.ts";
 import { choicesOf, type SiteChoices, siteText } from "./site_template.ts";
 
 const TEXT = { type: "string", default: "" } as const;
@@ -26,23 +29,12 @@ const OPTIONS = {
 
 export function siteStep(operands: readonly string[], { options, stdout }: Dependencies): number {
   const { values } = parseArgs({ args: [...operands], options: OPTIONS });
-  const load = (text: string) =>
-    loadConfiguration(values.file, {
-      ...options,
-      readFile: (path) =>
-        path === values.file ? new TextEncoder().encode(text) : options.readFile(path),
-    });
-  const valid = (text: string) => {
-    const loading = load(text);
-    if ("findings" in loading) throw new Error(loading.findings.trimEnd());
-    return loading.configuration;
-  };
   const phone = Deno.readTextFileSync(values["phone-file"]);
   if ([values["backup-dir"], phone].some((text) => text.includes("${env:"))) {
     throw new Error("the broker would take ${env: in a folder or a URL for a variable");
   }
-  const old = values.site === "new" ? undefined : Deno.readTextFileSync(values.file);
-  const before = old === undefined ? undefined : valid(old);
+  const old = values.site === "new" ? undefined : new SiteFiles(values.file, options);
+  const before = old?.valid().configuration;
   const wanted: SiteChoices = {
     backupDir: values["backup-dir"],
     backupFiles: values["backup-files"] === "yes",
@@ -50,9 +42,17 @@ export function siteStep(operands: readonly string[], { options, stdout }: Depen
     remotePage: values["remote-page"] === "yes",
     phone: phoneUrl(phone, before ? choicesOf(before).phone : ""),
   };
-  const text = before ? changedSite(old!, before, wanted, load) : siteText(wanted);
-  for (const port of portsOf(valid(text)).difference(portsOf(before))) stdout(`port ${port}\n`);
-  Deno.writeTextFileSync(values.output, text, { mode: 0o600 });
+  if (old) changeSite(old, wanted);
+  const site = old ?? new SiteFiles(values.file, options, siteText(wanted));
+  const after = site.valid().configuration;
+  for (const port of portsOf(after).difference(portsOf(before))) stdout(factLines({ port }));
+  const operators = `${dirname(values.file)}/${OPERATORS_FILE}`;
+  const [had, has] = [before, after].map((it) => it?.files.paths.includes(operators));
+  stdout(factLines({ adds_operator: !had && has === true }));
+  for (const [index, [path, { text }]] of [...site.texts].entries()) {
+    if (index > 0) stdout(factLines({ included: `${index} ${path}` }));
+    Deno.writeTextFileSync(values.output + (index > 0 ? `.${index}` : ""), text, { mode: 0o600 });
+  }
   return 0;
 }
 

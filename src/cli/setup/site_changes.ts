@@ -1,98 +1,135 @@
 /**
- * Applies the flags of a later run to a file that its owner may have edited. Each change touches only
- * its own lines, and counts only if the file then loads and says what was asked for.
+ * Applies the setup's flags to a configuration that somebody else may have written or edited. Each
+ * change touches only its own lines. It counts only if the files then load, say what was asked for,
+ * and have kept every other setting.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { Configuration } from "../../config/configuration.ts";
-import type { Loading } from "../../config/load.ts";
-import { NO_TLS_LISTENER } from "../init_template.ts";
+import { listenersOf } from "../../config/checks/listeners.ts";
+import type { Block, Settings } from "../../config/settings.ts";
+import { NO_TLS_LISTENER, OPERATORS_FILE } from "../init_template.ts";
+import { settingsBelow } from "./from/source.ts";
 import { ntfyTopicOf } from "./phone.ts";
+import { freeName, type SiteFiles } from "./site_files.ts";
 import {
   backupLines,
+  BROKER_ALERTS,
   CHECK_COMMAND,
   choicesOf,
   PAGE_LISTENERS,
   phoneBridge,
+  phoneBridgeOf,
+  REMOTE_PAGE_KEYS,
   type SiteChoices,
-  TLS_LISTENER,
+  TLS_KEYS,
 } from "./site_template.ts";
-import { YamlText } from "./yaml_text.ts";
 
-/** @throws Error with the lines to write by hand, if the file has no place for a change */
-export function changedSite(
-  text: string,
-  before: Configuration,
-  wanted: SiteChoices,
-  load: (text: string) => Loading,
-): string {
-  let present = choicesOf(before);
-  // The unit opens one folder for backups, so all providers that share it must move together.
-  const sharing = providersWith(before, present.backupDir);
-  const applies = (change: Partial<SiteChoices>, changed: string) => {
-    const expected = { ...present, ...change };
-    if (isDeepStrictEqual(expected, present)) return true;
-    const loading = load(changed);
-    if ("findings" in loading || loading.harmless !== undefined) return false;
-    if (!isDeepStrictEqual(choicesOf(loading.configuration), expected)) return false;
-    if (!providersWith(loading.configuration, expected.backupDir).isSupersetOf(sharing)) {
-      return false;
-    }
-    [text, present] = [changed, expected];
-    return true;
-  };
+/**
+ * An empty `backupDir` or `phone`, and a false `tls` or `remotePage`, ask for nothing.
+ * @throws Error with the lines to write by hand, if a change does not fit the configuration
+ */
+export function changeSite(site: SiteFiles, wanted: SiteChoices): void {
   const { backupDir, backupFiles, tls, remotePage, phone } = wanted;
-  // Nobody has asked for TLS, so it is added only where the setup itself had to leave it out.
-  if (tls && text.includes(CHECK_COMMAND)) {
-    applies({ tls }, text.replace(NO_TLS_LISTENER, TLS_LISTENER));
-  }
+  const present = choicesOf(site.valid().configuration);
   let byHand = "";
-  const moved = withValues(text, "broker.storage.providers", sharing, {
-    backup_dir: backupDir,
-    backup_files: String(backupFiles),
-  });
-  if (!applies({ backupDir, backupFiles }, moved)) {
-    byHand += `Give each provider with backups these values:\n${backupLines(wanted)}`;
+  // Nobody has asked for TLS, so it is added only where the setup itself had to leave it out.
+  if (tls && !present.tls && site.main.text.includes(CHECK_COMMAND)) {
+    applies(site, { tls }, /^broker\.mqtt\.listen\./, addTls);
   }
-  const opened = text.replace(/^ {4}edits_file: .*\n/m, (line) => line + PAGE_LISTENERS);
-  if (remotePage && !applies({ remotePage }, opened)) {
-    byHand += `Give broker.operations these listeners:\n${PAGE_LISTENERS}`;
+  if (
+    backupDir !== "" && (backupDir !== present.backupDir || backupFiles !== present.backupFiles)
+  ) {
+    const move = () => moveBackups(site, present.backupDir, wanted);
+    if (!applies(site, { backupDir, backupFiles }, /\.backup_\w+$/, move)) {
+      byHand += `Give each SQLite provider with backups these values:\n${backupLines(wanted)}\n`;
+    }
   }
-  if (!applies({ phone }, withPhone(text, present.phone, phone))) {
-    byHand += `Write this below bridges:\n${
-      phoneBridge(ntfyTopicOf(phone) ? phone : "YOUR-URL")
-    }\n`;
+  if (remotePage && !present.remotePage) {
+    if (!applies(site, { remotePage }, /^broker\.operations\.listen\./, openPage)) {
+      byHand += `Give broker.operations these listeners:\n${PAGE_LISTENERS}`;
+    }
   }
-  if (byHand === "") return text;
+  const ownKeys = /^alerts\.broker$|^bridges\.phone\w*\.peer$/;
+  if (phone !== "" && !applies(site, { phone }, ownKeys, () => addPhone(site, phone))) {
+    const shown = ntfyTopicOf(phone) ? phone : "YOUR-URL";
+    byHand += `Write this below bridges:\n${phoneBridge(shown)}\n`;
+  }
+  if (byHand === "") return;
   throw new Error(
     `the setup finds no safe place for this change in saguin.yaml.\n${byHand}` +
       "Then run the same command again.",
   );
 }
 
-function providersWith({ storage }: Configuration, backupDir: string): Set<string> {
-  const found = storage.providers.values()
-    .filter((it) => it.type === "sqlite" && it.backupDir === backupDir);
-  return new Set(found.map(({ name }) => name));
-}
-
-/** Replaces the values that are written in the named entries of a section. */
-function withValues(
-  text: string,
-  section: string,
-  names: ReadonlySet<string>,
-  values: Readonly<Record<string, string>>,
-): string {
-  const yaml = new YamlText(text);
-  yaml.replaceValues((_, keys) => {
-    const [name, key] = keys.slice(-2);
-    return keys.slice(0, -2).join(".") === section && names.has(name) ? values[key] : undefined;
+/** @param ownKeys matches the paths of the present settings that may change */
+function applies(
+  site: SiteFiles,
+  choices: Partial<SiteChoices>,
+  ownKeys: RegExp,
+  change: (site: SiteFiles) => void,
+): boolean {
+  const before = site.valid();
+  const expected = { ...choicesOf(before.configuration), ...choices };
+  return site.attempt(() => change(site), (after) => {
+    if ("findings" in after || after.faults.length > before.faults.length) return false;
+    return isDeepStrictEqual(choicesOf(after.configuration), expected) &&
+      keeps(before.settings, after.settings, ownKeys);
   });
-  return yaml.text;
 }
 
-function withPhone(text: string, old: string, url: string): string {
-  if (old !== "") return withValues(text, "bridges", new Set(["phone"]), { peer: url });
-  const bridges = /^bridges:.*\n/m;
-  if (bridges.test(text)) return text.replace(bridges, (line) => `${line}${phoneBridge(url)}\n`);
-  return text.replace(/(?=\n# A channel is for)|$/, () => `\nbridges:\n${phoneBridge(url)}\n`);
+/** Some defaults depend on which keys are written, such as the address of MQTT. */
+function keeps(before: Settings, after: Settings, ownKeys: RegExp): boolean {
+  const others = (settings: Settings) =>
+    settingsBelow(settings).filter(({ path }) => !ownKeys.test(path))
+      .map(({ path, text }) => `${path} ${text}`);
+  return new Set(others(before)).isSubsetOf(new Set(others(after)));
+}
+
+function addTls(site: SiteFiles): void {
+  const { text } = site.main;
+  site.main.text = text.replace(
+    new RegExp(`\r?\n${NO_TLS_LISTENER.replaceAll("\n", "\r?\n")}`),
+    "",
+  );
+  if (site.main.text !== text) site.addListener("mqtt", "tls", TLS_KEYS);
+}
+
+/** The unit opens one folder for backups, so all providers that share it must move together. */
+function moveBackups(site: SiteFiles, old: string, wanted: SiteChoices): void {
+  const { configuration, settings } = site.valid();
+  const shares = ({ name }: Block) => {
+    const provider = configuration.storage.providers.get(name);
+    return provider?.type === "sqlite" && (provider.backupDir ?? "") === old;
+  };
+  const providers = settings.block("broker").block("storage").list("providers");
+  for (const [index, block] of providers.filter(shares).entries()) {
+    const { yaml, path } = site.placeOf(block);
+    if (old === "") yaml.addMissing(path, backupLines(wanted));
+    yaml.set([...path, "backup_dir"], wanted.backupDir);
+    // A further provider without this key goes on leaving the files out of its backups.
+    if (block.settings.get("backup_files")?.written || index === 0 && wanted.backupFiles) {
+      yaml.set([...path, "backup_files"], String(wanted.backupFiles));
+    }
+  }
+}
+
+function openPage(site: SiteFiles): void {
+  const operations = site.valid().settings.block("broker").blocks.get("operations");
+  const login = `password_file: ${OPERATORS_FILE}`;
+  let keys = REMOTE_PAGE_KEYS;
+  if (listenersOf(operations?.blocks.get("listen")).length === 0) {
+    site.main.addMissing(["broker", "operations"], login);
+  } else if (operations?.text("password_file") === undefined) {
+    // What reads /metrics on this machine without a login must go on working.
+    keys += `\n${login}`;
+  }
+  site.addListener("operations", "remote", keys);
+}
+
+function addPhone(site: SiteFiles, url: string): void {
+  const { configuration } = site.valid();
+  const present = phoneBridgeOf(configuration);
+  if (present !== undefined) site.main.set(["bridges", present.name, "peer"], url);
+  const name = freeName("phone", configuration.bridges.map(({ name }) => name));
+  const bridge = present === undefined ? `\nbridges:\n${phoneBridge(url, name)}` : "";
+  site.main.addMissing([], BROKER_ALERTS + bridge);
 }

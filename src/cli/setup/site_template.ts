@@ -15,27 +15,37 @@ export interface SiteChoices {
   readonly phone: string;
 }
 
-export const TLS_LISTENER = `        - name: tls
-          address: ":8883"
-          tls: {cert_file: mqtt.pem, key_file: mqtt.key}`;
+export const TLS_KEYS = `address: ":8883"
+tls: {cert_file: mqtt.pem, key_file: mqtt.key}`;
+
+export const REMOTE_PAGE_KEYS = `address: ":9443"
+tls: {cert_file: page.pem, key_file: page.key}`;
+
+function listener(name: string, keys: string): string {
+  return `        - name: ${name}\n${keys.replace(/^/gm, "          ")}`;
+}
+
+export const TLS_LISTENER = listener("tls", TLS_KEYS);
 
 export const PAGE_LISTENERS = `    listen:
       tcp:
-        - name: local
-          address: 127.0.0.1:9883
-        - name: remote
-          address: ":9443"
-          tls: {cert_file: page.pem, key_file: page.key}
+${listener("local", "address: 127.0.0.1:9883")}
+${listener("remote", REMOTE_PAGE_KEYS)}
 `;
+
+export const BROKER_ALERTS = `alerts:
+  broker: true # the broker's own problems, such as a full disk, raise alerts`;
 
 export function backupLines({ backupDir, backupFiles }: SiteChoices): string {
   return `        backup_dir: ${JSON.stringify(backupDir)}
         backup_files: ${backupFiles} # whether backups hold this file, the passwords and the certificates
-`;
+        backup_interval: 1d
+        backup_keep: 2
+        backup_may_fail: true # a missing or full backup disk never stops the broker`;
 }
 
-export function phoneBridge(url: string): string {
-  return `  phone:
+export function phoneBridge(url: string, name = "phone"): string {
+  return `  ${name}:
     peer: ${JSON.stringify(url)}
     format: raw
     max_publish_rate: 1
@@ -61,17 +71,15 @@ export function siteText(choices: SiteChoices): string {
       disk:
         file_path: ${DATA}/saguin.db
         page_size: ${GATEWAY_PAGE_SIZE} # spares an SD card
-${backupLines(choices)}        backup_interval: 1d
-        backup_keep: 2
-        backup_may_fail: true # a missing or full backup disk never stops the broker
+${backupLines(choices)}
 
-alerts:
-  broker: true # the broker's own problems, such as a full disk, raise alerts${bridges}`,
+${BROKER_ALERTS}${bridges}`,
   });
 }
 
 /** Reads the choices back, also from a file that has been edited. */
-export function choicesOf({ storage, bridges, files }: Configuration): SiteChoices {
+export function choicesOf(configuration: Configuration): SiteChoices {
+  const { storage, files } = configuration;
   const provider = [...storage.providers.values()].filter((it) => it.type === "sqlite")
     .find(({ backupDir }) => backupDir !== undefined);
   return {
@@ -79,6 +87,13 @@ export function choicesOf({ storage, bridges, files }: Configuration): SiteChoic
     backupFiles: provider?.backupFiles ?? false,
     tls: files.paths.includes("/etc/saguin/mqtt.pem"),
     remotePage: files.paths.includes("/etc/saguin/page.pem"),
-    phone: bridges.find(({ name }) => name === "phone")?.webhook?.url ?? "",
+    phone: phoneBridgeOf(configuration)?.webhook?.url ?? "",
   };
+}
+
+/** Its name has a number if a bridge to another broker was called `phone` first. */
+export function phoneBridgeOf({ bridges }: Configuration) {
+  const first = bridges.find(({ name }) => name === "phone");
+  if (first === undefined || first.webhook) return first;
+  return bridges.find(({ name, webhook }) => webhook && /^phone_\d+$/.test(name));
 }
