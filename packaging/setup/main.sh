@@ -23,6 +23,7 @@ if [ "$ONLY_CHECK" = yes ]; then
 fi
 
 find_site
+if [ "$IS_USED_PACKAGE" = yes ] && wants_used_site; then SITE=used; fi
 if [ "$SITE" = other ]; then
   plan_other_site
 else
@@ -32,8 +33,8 @@ else
   plan_site
 fi
 if [ "$SITE" != new ] && [ "$(service_pid)" = 0 ]; then require_ports "$(site_fact busy_port)"; fi
-if [ "$INSTALL" = upgrade ] && [ "$SITE" != new ] && [ -n "$UNIT_FILE" ]; then prepare_upgrade; fi
 if [ "$SITE" = new ] && [ -n "$UNIT_FILE" ]; then stop_unused_site; fi
+if [ "$INSTALL" = upgrade ] && [ "$SITE" != new ] && [ -n "$UNIT_FILE" ]; then prepare_upgrade; fi
 
 begin_changes
 # A service that its owner has disabled stays so.

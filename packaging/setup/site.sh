@@ -6,9 +6,10 @@ inspect_site() { step inspect "$CONFIG" "$DATA" >"$WORK/site"; }
 site_fact() { fact "$1" "$WORK/site"; }
 
 # Sets SITE to new, to ours if the setup has made it, or to other with the reason in WHY_OTHER.
+# It is used if the package's unedited file gives way to a site while its database stays.
 find_site() {
   inspect_site
-  SITE=other
+  SITE=other IS_USED_PACKAGE=no
   # Somebody has put the site to use after an interrupted --from, so its data are no leftovers.
   if [ -e "$PENDING/restoring" ] && { [ "$(service_pid)" != 0 ] || is_enabled; }; then rm "$PENDING/restoring"; fi
   if [ -e "$PENDING/restoring" ]; then
@@ -21,15 +22,46 @@ find_site() {
     WHY_OTHER="its service has settings of its own (systemctl cat saguin)"
   elif exists "$CONFIG" && [ "$(site_fact packaged)" != yes ]; then
     WHY_OTHER="$CONFIG was written or edited by hand"
-  elif [ "$(site_fact data)" = no ] || { [ -e "$MARK" ] && [ -e "$PENDING/new" ]; }; then
+  elif [ "$(site_fact data)" = no ]; then
     SITE=new
+  elif [ -e "$MARK" ] && [ -e "$PENDING/new" ]; then
+    SITE=new
+    if exists "$CONFIG" && [ -z "$FROM" ]; then SITE=used; fi
   elif exists "$CONFIG"; then
-    WHY_OTHER="$DATA holds data"
+    WHY_OTHER="$DATA holds data" IS_USED_PACKAGE=yes
   else
     die "$DATA holds data, but $CONFIG is missing, so nothing was changed." \
       "Put that file back, or move the data away for a new site."
   fi
 }
+
+# Succeeds if the owner wants a site on the data of the package's broker. No answer is a no.
+wants_used_site() {
+  [ -z "$FROM" ] || return 1
+  [ "$HAS_CHOICES" = no ] || return 0
+  [ -t 0 ] || return 1
+  say "The package's broker holds data. They can stay, and this machine's clients need no login afterwards either." >&2
+  (confirm "Add logins and TLS for other machines, a login for the page, and daily backups?")
+}
+
+# Prints what the package's broker lacks, and how to get it.
+used_site_advice() {
+  say "It has no logins, TLS or backups, and serves only this machine. To add them and keep its data, run:" \
+    "  sudo saguin-setup --backup-dir $DEFAULT_BACKUP_DIR"
+}
+
+note_used_site() {
+  note "The broker has kept its data. This machine's clients still use 127.0.0.1:1883 without a login."
+  if exists "$ETC/mqtt.pem"; then
+    note "Other machines use port 8883, with TLS and a login."
+  else
+    note "Other machines can connect once the site has TLS, on port 8883."
+  fi
+  note "The page and /metrics now need the page's login."
+}
+
+# Succeeds if the run writes the setup's own configuration.
+is_first_run() { [ "$SITE" = new ] || [ "$SITE" = used ]; }
 
 plan_other_site() {
   if [ "$FROM$HAS_CHOICES" != no ]; then
@@ -41,6 +73,7 @@ plan_other_site() {
     die "$WHY_OTHER, but there is no saguin.service, so nothing was changed." \
       "For a new site, move $ETC and $DATA away. --from takes a folder of --init."
   note "The site keeps its configuration, passwords and data, because $WHY_OTHER."
+  if [ "$IS_USED_PACKAGE" = yes ]; then note "$(used_site_advice)"; fi
 }
 
 # A site that the setup has made gives way only while nobody has edited it or stored anything.
@@ -63,7 +96,7 @@ plan_coming_back() {
 
 plan_site() {
   plan_certificates
-  if [ "$SITE" = new ] && [ -z "$FROM" ]; then ask_questions; fi
+  if is_first_run && [ -z "$FROM" ]; then ask_questions; fi
   if [ "$REMOTE_PAGE $TLS" = "yes no" ] && [ -z "$FROM" ] && ! exists "$ETC/page.pem"; then
     REMOTE_PAGE=no
     note "Without TLS the page stays closed to other machines. Give --remote-page again in that run."
@@ -118,7 +151,11 @@ stop_unused_site() {
   inspect_site
   [ "$(site_fact data)" = yes ] || return 0
   [ "$site_pid" = 0 ] || systemctl start saguin.service
-  refuse_used_site "this machine's site has stored data meanwhile, so the setup leaves it as it is."
+  site_refusal="this machine's site has stored data meanwhile, so the setup leaves it as it is."
+  if [ -n "$FROM" ] || [ "$(site_fact packaged)" != yes ]; then refuse_used_site "$site_refusal"; fi
+  wants_used_site || refuse_used_site "$site_refusal" "$(used_site_advice)"
+  SITE=used
+  draft_site
 }
 
 # Like die, and says how to make way for another site.
@@ -142,7 +179,9 @@ make_site() {
   site_planned="$TLS $REMOTE_PAGE"
   if [ "$TLS" = yes ]; then make_certificates; fi
   if [ -e "$ETC/ca.pem" ] && [ -n "$BACKUP_DIR" ]; then copy_ca_to_backups; fi
-  if [ "$SITE" = new ]; then
+  if [ "$SITE" = used ]; then write_file "$PENDING/used" root:root 600 </dev/null; fi
+  if [ -e "$PENDING/used" ]; then note_used_site; fi
+  if is_first_run; then
     RESTART=yes
     write_file "$PENDING/new" root:root 600 </dev/null
     say "saguin-setup has made this site, and renews its certificates." | write_file "$MARK" root:root 644
@@ -177,8 +216,9 @@ restore_site() {
 
 # The configuration comes last, so that a site either has all its files or counts as new.
 write_site() {
-  if [ "$SITE" = new ]; then
+  if is_first_run; then
     make_logins users.passwd operators.passwd
+    if [ "$SITE" = used ]; then cp "$CONFIG" "$WORK/former.yaml"; fi
   else
     if [ "$(fact adds_operator "$WORK/draft")" = yes ]; then make_logins operators.passwd; fi
     write_included_files

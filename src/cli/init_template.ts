@@ -8,11 +8,22 @@ export const OPERATORS_FILE = "operators.passwd";
 export interface TemplateParts {
   readonly dataFolder: string;
   readonly checkCommand: string;
-  readonly addUserCommand: string;
+  readonly hasDefaults: boolean;
+  /** The first lines below `mqtt`. */
+  readonly mqtt: string;
   readonly editsFile: string;
-  readonly tlsListener: string;
+  readonly listeners: string;
   /** The lines after `edits_file`, up to the channels. */
   readonly rest: string;
+}
+
+export const PLAIN_LISTENER = `        - name: plain
+          address: ":1883" # every interface; 127.0.0.1:1883 admits only this machine`;
+
+export function firstMqttLines(addUserCommand: string): string {
+  return `    # Add a user with: ${addUserCommand}
+    password_file: ${USERS_FILE}
+    control_characters: refuse # in topics and properties; many clients disconnect on them`;
 }
 
 export const NO_TLS_LISTENER = `        # - name: tls
@@ -22,32 +33,29 @@ export const NO_TLS_LISTENER = `        # - name: tls
 export const TEMPLATE = fillTemplate({
   dataFolder: "saguin-data",
   checkCommand: `saguin --check-config ${CONFIGURATION_FILE} --strict`,
-  addUserCommand: `saguin --passwd add ${USERS_FILE} NAME`,
+  hasDefaults: true,
+  mqtt: firstMqttLines(`saguin --passwd add ${USERS_FILE} NAME`),
   editsFile: "saguin-edits.yaml",
-  tlsListener: NO_TLS_LISTENER,
+  listeners: `${PLAIN_LISTENER}\n${NO_TLS_LISTENER}`,
   rest: `  # To add and remove MQTT users on the page, remove the # of the next line and restart.
   # auth: {users: {}}`,
 });
 
 export function fillTemplate(parts: TemplateParts): string {
+  const defaults =
+    `${DEFAULTS_LINE} # the recommended defaults for the keys that are not written here`;
   return `# The configuration of a saguin broker. A key that is not written here has its default.
 # Paths start at the folder of this file. The broker keeps its data in ${parts.dataFolder}/.
 # Check a change with: ${parts.checkCommand}
 
-${DEFAULTS_LINE} # the recommended defaults for the keys that are not written here
-
-broker:
+${parts.hasDefaults ? `${defaults}\n\n` : ""}broker:
   mqtt:
-    # Add a user with: ${parts.addUserCommand}
-    password_file: ${USERS_FILE}
-    control_characters: refuse # in topics and properties; many clients disconnect on them
+${parts.mqtt}
     single_identifier_for: ["nodered*", "node-red*"] # Node-RED drops messages with several Subscription Identifiers
     announce_stop: false # libmosquitto on MQTT 5 does not reconnect after a DISCONNECT
     listen:
       tcp:
-        - name: plain
-          address: ":1883" # every interface; 127.0.0.1:1883 admits only this machine
-${parts.tlsListener}
+${parts.listeners}
   session:
     store_after: 50ms # spares an SD card: a message that its subscribers take at once is not written
   # The web page, /health and /metrics are at http://127.0.0.1:9883/.

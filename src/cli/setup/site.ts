@@ -33,7 +33,9 @@ export function siteStep(operands: readonly string[], { options, stdout }: Depen
   if ([values["backup-dir"], phone].some((text) => text.includes("${env:"))) {
     throw new Error("the broker would take ${env: in a folder or a URL for a variable");
   }
-  const old = values.site === "new" ? undefined : new SiteFiles(values.file, options);
+  const old = values.site === "new" || values.site === "used"
+    ? undefined
+    : new SiteFiles(values.file, options);
   const before = old?.valid().configuration;
   const wanted: SiteChoices = {
     backupDir: values["backup-dir"],
@@ -43,7 +45,11 @@ export function siteStep(operands: readonly string[], { options, stdout }: Depen
     phone: phoneUrl(phone, before ? choicesOf(before).phone : ""),
   };
   if (old) changeSite(old, wanted);
-  const site = old ?? new SiteFiles(values.file, options, siteText(wanted));
+  // The files of older packages lack the line, and their clients know the old defaults.
+  const used = values.site === "used"
+    ? { hasDefaults: new SiteFiles(values.file, options).main.at(["defaults"]) !== undefined }
+    : undefined;
+  const site = old ?? new SiteFiles(values.file, options, siteText(wanted, used));
   const after = site.valid().configuration;
   for (const port of portsOf(after).difference(portsOf(before))) stdout(factLines({ port }));
   const operators = `${dirname(values.file)}/${OPERATORS_FILE}`;

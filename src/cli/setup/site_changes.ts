@@ -15,6 +15,7 @@ import {
   BROKER_ALERTS,
   CHECK_COMMAND,
   choicesOf,
+  OWN_LOGINS,
   PAGE_LISTENERS,
   phoneBridge,
   phoneBridgeOf,
@@ -84,13 +85,13 @@ function keeps(before: Settings, after: Settings, ownKeys: RegExp): boolean {
   return new Set(others(before)).isSubsetOf(new Set(others(after)));
 }
 
+/** The setup has left the listener as a comment, with its own logins if the plain one has none. */
 function addTls(site: SiteFiles): void {
-  const { text } = site.main;
-  site.main.text = text.replace(
-    new RegExp(`\r?\n${NO_TLS_LISTENER.replaceAll("\n", "\r?\n")}`),
-    "",
-  );
-  if (site.main.text !== text) site.addListener("mqtt", "tls", TLS_KEYS);
+  const lines = `\n${NO_TLS_LISTENER}(\n +# +${OWN_LOGINS})?`.replaceAll("\n", "\r?\n");
+  const [comment, logins] = new RegExp(lines).exec(site.main.text) ?? [];
+  if (comment === undefined) return;
+  site.main.text = site.main.text.replace(comment, "");
+  site.addListener("mqtt", "tls", logins ? `${TLS_KEYS}\n${OWN_LOGINS}` : TLS_KEYS);
 }
 
 /** The unit opens one folder for backups, so all providers that share it must move together. */

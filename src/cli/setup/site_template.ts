@@ -1,7 +1,13 @@
 /** The configuration that `saguin-setup` writes. */
 import type { Configuration } from "../../config/configuration.ts";
 import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
-import { fillTemplate, NO_TLS_LISTENER, USERS_FILE } from "../init_template.ts";
+import {
+  fillTemplate,
+  firstMqttLines,
+  NO_TLS_LISTENER,
+  PLAIN_LISTENER,
+  USERS_FILE,
+} from "../init_template.ts";
 
 const DATA = "/var/lib/saguin";
 export const CHECK_COMMAND = "sudo saguin-setup --check";
@@ -25,7 +31,7 @@ function listener(name: string, keys: string): string {
   return `        - name: ${name}\n${keys.replace(/^/gm, "          ")}`;
 }
 
-export const TLS_LISTENER = listener("tls", TLS_KEYS);
+const TLS_LISTENER = listener("tls", TLS_KEYS);
 
 export const PAGE_LISTENERS = `    listen:
       tcp:
@@ -55,14 +61,31 @@ export function phoneBridge(url: string, name = "phone"): string {
       - {direction: out, filter: "$SYS/alerts/#"}`;
 }
 
-export function siteText(choices: SiteChoices): string {
+/** It keeps the name that it had in the package's file, since metrics show that. */
+const ANONYMOUS_LISTENER = `        - name: tcp
+          address: 127.0.0.1:1883 # keep it on the loopback, because it asks for no login
+          allow_anonymous: true
+          login_sources: []`;
+
+export const OWN_LOGINS = `password_file: ${USERS_FILE}`;
+
+/**
+ * @param used is given for a broker that has served with the package's file. Its clients must go on
+ * working, also those that send a name which nobody has checked, so it refuses nothing new there.
+ */
+export function siteText(choices: SiteChoices, used?: { hasDefaults: boolean }): string {
+  const addUser = `sudo saguin --passwd add /etc/saguin/${USERS_FILE} NAME`;
+  const tls = choices.tls ? TLS_LISTENER : NO_TLS_LISTENER;
   const bridges = choices.phone && `\n\nbridges:\n${phoneBridge(choices.phone)}`;
   return fillTemplate({
     dataFolder: DATA,
     checkCommand: CHECK_COMMAND,
-    addUserCommand: `sudo saguin --passwd add /etc/saguin/${USERS_FILE} NAME`,
+    hasDefaults: used?.hasDefaults ?? true,
+    mqtt: used ? `    # Add a user for the listener tls with: ${addUser}` : firstMqttLines(addUser),
     editsFile: `${DATA}/saguin-edits.yaml`,
-    tlsListener: choices.tls ? TLS_LISTENER : NO_TLS_LISTENER,
+    listeners: used
+      ? `${ANONYMOUS_LISTENER}\n${tls}\n        ${choices.tls ? "" : "# "}  ${OWN_LOGINS}`
+      : `${PLAIN_LISTENER}\n${tls}`,
     rest: (choices.remotePage ? PAGE_LISTENERS : "") +
       `  auth: {users: {}} # the page adds and removes MQTT users
   start_link: false # the log never gets a link that allows everything on the page

@@ -145,6 +145,21 @@ Deno.test("only --phone switches the broker's alerts on, and only if the file do
   assert.equal(alerts(changedSite("alerts: {broker: false}", ALL)), false);
 });
 
+Deno.test("a used package's site has logins only for other machines, also if TLS comes later", () => {
+  const text = siteText({ ...PLAIN, tls: true }, { hasDefaults: false });
+  assert.doesNotMatch(text, /^defaults:/m);
+  assert.deepEqual(
+    load(text).configuration.mqtt.listeners.map((
+      it,
+    ) => [it.address.text, it.allowAnonymous, it.passwordFile, it.loginSources]),
+    [
+      ["127.0.0.1:1883", true, undefined, undefined],
+      [":8883", false, "/etc/saguin/users.passwd", ["users"]],
+    ],
+  );
+  assert.equal(changedSite(siteText(PLAIN, { hasDefaults: false }), { ...PLAIN, tls: true }), text);
+});
+
 Deno.test("a change that does not fit is refused with its lines", () => {
   const text = `${PAGE}    listen: {tcp: {address: "127.0.0.1:9443"}}\n`;
   assert.throws(() => changedSite(text, ALL), /no safe place.*":9443"/s);
