@@ -255,3 +255,15 @@ Deno.test("D8.50 a large message that never fits gets its code, and the readings
   await camera.publish(READING);
   await nothingMore(camera);
 });
+
+Deno.test("D8.50 a small message gets no code for its size, however often it is sent again", async () => {
+  await using house = await open();
+  house.faults.refuse("submit", "disk");
+  for (const dup of [false, true, true, true]) {
+    using meter = (await durable(house, "meter")).client;
+    await meter.publish({ ...READING, dup });
+    await nothingMore(meter);
+    await seconds(house, 6);
+    await closedBare(meter);
+  }
+});
