@@ -1,7 +1,7 @@
 /** With `wait_for_storage`, a publish that storage cannot take stays with its sender. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { FlushFailed, isAtBound } from "../../../src/storage/contract.ts";
+import { DiskFull, FlushFailed, isAtBound } from "../../../src/storage/contract.ts";
 import {
   durable,
   left,
@@ -266,4 +266,52 @@ Deno.test("D8.50 a small message gets no code for its size, however often it is 
     await seconds(house, 6);
     await closedBare(meter);
   }
+});
+
+Deno.test("D8.51 another client's failed publish starts the five seconds anew, and its leaving ends no wait", async () => {
+  await using house = await open();
+  using meter = (await durable(house, "meter")).client;
+  const { client: other } = await durable(house, "other");
+  for (const [client, wait] of [[meter, 4], [other, 0]]) {
+    house.faults.refuse("submit", "disk", 1);
+    await client.publish(READING);
+    await nothingMore(client);
+    await seconds(house, wait);
+  }
+  await left(other);
+  await seconds(house, 5);
+  await nothingMore(meter);
+  await seconds(house, 1);
+  await closedBare(meter);
+});
+
+Deno.test("D8.51 no test write is begun while another is under way", async () => {
+  await using house = await open();
+  using meter = (await durable(house, "meter")).client;
+  house.faults.refuse("submit", "disk", 1);
+  const gate = house.faults.hold("probe");
+  await meter.publish(READING);
+  await nothingMore(meter);
+  await seconds(house, 3);
+  assert.equal(gate.waiting, 1);
+  gate.open();
+});
+
+Deno.test("D8.51 releases that fail once more are completed even if their client sends nothing else", async () => {
+  await using house = await open();
+  using meter = (await durable(house, "meter")).client;
+  await meter.publish({ ...READING, qos: 2 });
+  await meter.expectPubrec(1);
+  const [provider] = house.providers.values();
+  const { submit } = provider;
+  const failure = new DiskFull("no room left");
+  provider.submit = (entry) => queueMicrotask(() => entry.settled(failure));
+  await meter.pubrel(1);
+  await nothingMore(meter);
+  await seconds(house, 6);
+  await nothingMore(meter);
+  provider.submit = submit;
+  await seconds(house, 6);
+  await meter.expectPubcomp(1);
+  await closedBare(meter);
 });
