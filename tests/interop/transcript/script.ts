@@ -48,8 +48,8 @@ const ROWS = [
   "readings: _id, _topic, doc",
 ];
 
-/** The page's history, and how far a session has passed the broadcasts of others. */
-const TIMED_ROW = /\$saguin\/operations|^positions \["\$saguin\/broadcast/;
+/** The page's history, the random number of a stop, and how far a session has passed others' broadcasts. */
+const TIMED_ROW = /\$saguin\/(operations|stop-marks)|^positions \["\$saguin\/broadcast/;
 
 const COUNTER = /^saguin_\w+_total\b/;
 const COUNTS_TIME = /seconds|bytes|commit|flush|timer|checkpoint|storage_(reads|writes)/;
