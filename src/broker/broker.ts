@@ -159,11 +159,7 @@ export class Broker {
     };
     const roomIn = (home: Provider) => new OptionalSpace(home, usableIn(home), context.clock);
     context.bursts.room.useStorage(
-      new StorageRoom(
-        this.#sessionProvider,
-        usableIn(this.#sessionProvider),
-        () => void this.#broadcastLog.flush(),
-      ),
+      new StorageRoom(this.#sessionProvider, usableIn(this.#sessionProvider), this.#broadcastLog),
     );
     this.peers = new Peers(
       context,

@@ -1,7 +1,7 @@
 import type { Limits } from "../config/configuration.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
-import type { RoomBudget } from "./room/budget.ts";
+import { CUT_TO, largestOf, type RoomBudget } from "./room/budget.ts";
 import type { Loan } from "./room/loan.ts";
 
 /**
@@ -31,14 +31,11 @@ export const PLACE_BYTES = 80;
 export type BurstKey = Message | Offset;
 
 /**
- * A shared memory pool that absorbs bursts of messages, so that publishers are not slowed down. Its
- * size is `limits.burst_bytes`.
- *
- * A full delivery queue may borrow memory from the pool while its client keeps reading. A message
- * that is in several queues is counted only once.
+ * The burst buffer, which keeps publishers from being slowed down. Its size is `limits.burst_bytes`.
+ * A full queue may use it while its client keeps reading. A message in several queues counts once.
  */
 export class Bursts {
-  readonly loans = new Set<Loan>();
+  readonly users = new Set<Loan>();
   readonly #waiters = new Map<BurstKey, number>();
   #bytes = 0;
   /** A stop closes the connections itself, so it must not take their silence for a stall. */
@@ -58,18 +55,11 @@ export class Bursts {
     this.#bytes += by * (PLACE_BYTES + (alone ? bytes + MESSAGE_BYTES : 0));
   }
 
-  /**
-   * Drops queued deliveries until the shared memory pool is back within `limits.burst_bytes`.
-   *
-   * Each round starts from the queue that borrows most. If that queue borrows 16 MiB, for example,
-   * every queue is cut to at most 15 MiB of borrowed memory (15/16). This is cheaper than finding
-   * the largest queue again for each dropped delivery.
-   */
+  /** Cuts the queues that use most of the buffer, until it is back within its size. */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
-      let largest = 0;
-      for (const { lent } of this.loans) largest = Math.max(largest, lent);
-      for (const loan of this.loans) loan.shrink(largest * 15 / 16);
+      const most = CUT_TO * largestOf(this.users, ({ inBurstBuffer }) => inBurstBuffer);
+      for (const queue of this.users) queue.shrinkBurst(most);
     }
   }
 }

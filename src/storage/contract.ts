@@ -161,8 +161,13 @@ export interface Provider {
   submit(entry: PublishEntry): void;
   /** Called at the beginning of each `submit`. It must not use the provider. */
   onSubmit?: (() => void) | undefined;
-  /** The free space of the disk, about a second ago. Only SQLite knows it. */
-  readonly freeDiskBytes?: number;
+  /**
+   * The bytes that must be deleted before the disk has room for the waiting publishes, or for a write
+   * that it has refused. Only SQLite has it, since a deletion in PostgreSQL makes no room for other tables.
+   */
+  readonly lackingDiskBytes?: number;
+  /** Keeps publishes waiting for a deletion that makes room for them. Only databases have it. */
+  publishAfter?(deletion: Promise<void>): void;
   /**
    * Commits the waiting publishes now, without waiting for the end of `publish_commit_interval`. It
    * is undefined if this storage has no such interval.

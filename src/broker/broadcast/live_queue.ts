@@ -7,6 +7,7 @@ import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { ExpiringFifo } from "../../platform/collections/expiring_fifo.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
 import { type Borrower, Loan } from "../room/loan.ts";
 import { type LogReader, logReaders, memoryFallbacks } from "./log_reader.ts";
 import { expiresAt } from "../session/delivery.ts";
@@ -243,12 +244,12 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     return this.length < length;
   }
 
-  dropOldest(): void {
+  dropOldest(cause: SubscriberLossCause): void {
     if (this.#dropExpired()) return;
     const { qos, message } = this.#take();
     if (qos === 0) return shedAtOnce(this.session, message.topic, this.context);
     shedForRoom(this.session, this.context);
-    this.context.subscriberLosses.ofSession(this.session, "queue_full");
+    this.context.subscriberLosses.ofSession(this.session, cause);
   }
 
   #charge(bytes: number): void {

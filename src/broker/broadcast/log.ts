@@ -74,6 +74,8 @@ export class BroadcastLog implements Flushable {
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
+  /** The bytes of all dropped messages so far, and of those that are deleted. */
+  readonly #dropped = { bytes: 0, deleted: 0 };
   #endAtFlush = 0;
   #deletedAt = -Infinity;
   #bytesSinceDeletion = 0;
@@ -246,12 +248,18 @@ export class BroadcastLog implements Flushable {
     else this.#owers.set(offset, owers);
   }
 
-  settle(offset: Offset): void {
+  get undeletedBytes(): number {
+    return this.#dropped.bytes - this.#dropped.deleted;
+  }
+
+  /** @param droppedBytes the size of the message, if the recipient has dropped it */
+  settle(offset: Offset, droppedBytes = 0): void {
     const owers = this.#owers.get(offset);
     if (owers === undefined) return;
     if (owers > 1) this.#owers.set(offset, owers - 1);
     else {
       this.#owers.delete(offset);
+      this.#dropped.bytes += droppedBytes;
       this.evictions.forget(offset);
       this.#release(offset);
     }
@@ -286,8 +294,10 @@ export class BroadcastLog implements Flushable {
     this.#bytesSinceDeletion = 0;
     const offsets = this.#released.sort((a, b) => a - b);
     this.#released = [];
+    const { bytes } = this.#dropped;
     try {
       await this.store.removeMany(offsets);
+      this.#dropped.deleted = Math.max(this.#dropped.deleted, bytes);
       this.payloads.removed(offsets);
     } catch (error) {
       this.context.log.error("cannot remove delivered messages from the broadcast log", {

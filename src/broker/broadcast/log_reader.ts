@@ -8,7 +8,8 @@ import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
-import { type BacklogOrigin, type Borrower, Loan } from "../room/loan.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
+import { type Borrower, Loan } from "../room/loan.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { RowWriter } from "../session/row_writer.ts";
 import type { StoredQueue } from "../session/log_rows.ts";
@@ -176,11 +177,11 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     return expired.length > 0;
   }
 
-  dropOldest(): void {
+  dropOldest(cause: SubscriberLossCause): void {
     if (this.dropExpired()) return;
     shedForRoom(this.session, this.context);
     if (!this.broadcastLog.evictions.isReported(this.#owed.firstOffset!)) {
-      this.context.subscriberLosses.ofSession(this.session, "queue_full");
+      this.context.subscriberLosses.ofSession(this.session, cause);
     }
     this.#release(this.#take(this.#owed));
   }
@@ -221,8 +222,8 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   /** Gives up a message that needs no acknowledgement, and lets the read position pass it. */
-  #release({ offset }: Owed): void {
-    this.settle(offset);
+  #release({ offset, bytes }: Owed): void {
+    this.broadcastLog.settle(offset, bytes);
     this.#rows.touch();
   }
 
@@ -326,10 +327,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   /** Called at startup, when the session's queue and its in-flight messages are complete. */
-  restored(origin: BacklogOrigin): void {
+  restored(): void {
     // A kill can turn in-flight messages into queued ones, which count less towards the limit.
     const unrecorded = this.maybeSentBelow > 0 ? this.session.outbox.queueBytes / 2 : 0;
-    if (this.excess + unrecorded > 0) this.#useLoan().restored(origin);
+    if (this.excess + unrecorded > 0) this.#useLoan().restored();
   }
 
   close(): void {

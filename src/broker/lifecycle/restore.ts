@@ -19,7 +19,6 @@ import { releasedEntry, restoredEntry } from "../session/window.ts";
 import { rangesEnd } from "../../storage/sessions/acknowledged_ranges.ts";
 import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
-import type { BacklogOrigin } from "../room/loan.ts";
 import { shrinkOffline } from "./registry.ts";
 import { NO_SESSION } from "../session/session_record.ts";
 
@@ -51,8 +50,6 @@ export class Restoration {
   readonly #inFlight = new Map<Offset, { session: Session; row: InFlight }[]>();
   readonly #groups = new SubscriptionTree<RestoredGroup>();
   readonly #returned = new Map<Offset, ShareGroup[]>();
-  /** The time of the message with which each queue passed its limit. */
-  readonly #filledAt = new Map<Session | ShareGroup, bigint>();
   readonly #channelRows: SessionRow[] = [];
   /** The sessions with a Will whose connection was lost because the broker stopped. */
   readonly #cut: CutWill[] = [];
@@ -100,27 +97,9 @@ export class Restoration {
       this.deps.routes,
       this.context,
     );
-    for (const session of this.#sessions.keys()) {
-      logReaders.of(session)!.restored(this.#originOf(session, [session], before));
-    }
-    for (const { name } of groups) {
-      const group = this.deps.shares.get(name);
-      const members = group?.members.all.map(({ session }) => session) ?? [];
-      group?.backlog.restored(this.#originOf(group, members, before));
-    }
-  }
-
-  /** If the clock leaves a doubt, the answer is "lag", which keeps more. */
-  #originOf(owner: Session | ShareGroup, readers: Session[], start: bigint): BacklogOrigin {
-    const filledAt = this.#filledAt.get(owner);
-    if (filledAt === undefined || filledAt > start) return "lag";
-    const hadLeft = ({ lifetime: { awaySince } }: Session) =>
-      awaySince < filledAt && !isUndated(awaySince, start);
-    return readers.every(hadLeft) ? "absence" : "lag";
-  }
-
-  #noteFull(owner: Session | ShareGroup, timestamp: bigint): void {
-    if (!this.#filledAt.has(owner)) this.#filledAt.set(owner, timestamp);
+    for (const session of this.#sessions.keys()) logReaders.of(session)!.restored();
+    for (const { name } of groups) this.deps.shares.get(name)?.backlog.restored();
+    this.context.bursts.room.started();
   }
 
   /**
@@ -259,7 +238,6 @@ export class Restoration {
       const reader = logReaders.of(session)!;
       if (onlyFor === "") reader.restore(entry);
       else reader.oweCopy(entry);
-      if (reader.excess > 0) this.#noteFull(session, message.timestamp);
       owers++;
     }
     return owers + this.#queueForGroups(record, entry.bytes, sentByGroups);
@@ -295,7 +273,6 @@ export class Restoration {
     this.#groups.match(message.topic, ({ group, image }) => {
       if (offset < image.cursor || sent.has(group.name) || returned.has(group)) return;
       group.backlog.restore({ offset, bytes }, since, false);
-      if (group.backlog.excess > 0) this.#noteFull(group, message.timestamp);
       queued++;
     });
     return queued;

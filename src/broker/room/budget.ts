@@ -3,7 +3,9 @@ import { memory } from "../../platform/memory/account.ts";
 import { defaultMemoryLimit } from "../../platform/memory/process_memory.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
-import type { StorageRoom } from "./storage_room.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
+import type { Loan } from "./loan.ts";
+import { type StorageRoom, TIGHT_FROM } from "./storage_room.ts";
 
 /** The size to which borrowed room lets one queue or window grow. */
 export const LARGEST_BYTES = 16 * 1024 * 1024;
@@ -26,15 +28,17 @@ const FREE_AT_ONCE_BYTES = 64 * 1024;
 /** The memory that a message on disk takes for its places in a queue and in the log. */
 const STORED_MESSAGE_BYTES = 70;
 
-export interface RoomBorrower {
-  readonly borrowed: number;
-  /** About how many messages are in the borrowed room. */
-  readonly borrowedMessages: number;
-  /** True if its messages take room in the sessions' provider. */
-  readonly isStored: boolean;
-  /** Drops the oldest messages, until it borrows at most `most` bytes. */
-  recall(most: number): void;
-}
+/** Cutting all queues to this part of the largest is cheaper than a search for each message. */
+export const CUT_TO = 15 / 16;
+
+/** How long readers may need to return after a start. Some clients back off for ten minutes. */
+export const RETURN_MS = 900_000;
+
+/** For so long, restored loans may exceed `storedSize` by this multiple of it. They may be bursts. */
+const RESTORED_CREDIT = 3;
+
+/** From this part of `max_bytes` on, the very first write after a start could evict. */
+const FULL_FROM = 15 / 16;
 
 /**
  * The one budget from which queues and windows borrow with `limits.borrow_queue_room`. It lends only
@@ -42,17 +46,20 @@ export interface RoomBorrower {
  * each borrower, because queues that are equal today may differ tomorrow.
  */
 export class RoomBudget {
+  /** What all queues borrow. */
+  queueBytes = 0;
   /** What all windows borrow. It cannot be recalled, because their messages have been sent. */
   windowBytes = 0;
   /** The entries of all windows, beyond those that each may always have. */
   windowEntries = 0;
   /** The number of windows that have such entries. */
   largeWindows = 0;
-  readonly #borrowers = new Set<RoomBorrower>();
-  readonly #untilTight = new Map<RoomBorrower, () => void>();
+  /** The queues that have been above their limit ever since the start. */
+  readonly restored = new Set<Loan>();
+  readonly #borrowers = new Set<Loan>();
   readonly #memoryLimit: number;
-  #queueBytes = 0;
   #storedBytes = 0;
+  #atStart = { storedBytes: 0, time: 0 };
   #storage: StorageRoom | undefined;
   #timer: Timer | undefined;
 
@@ -77,11 +84,6 @@ export class RoomBudget {
     return Math.min(this.#memoryLimit, memory.capacity);
   }
 
-  /** What all queues borrow. */
-  get queueBytes(): number {
-    return this.#queueBytes;
-  }
-
   get size(): number {
     return Math.min(SHARE_OF_MEMORY.usual * this.memoryLimit, MOST_BYTES);
   }
@@ -94,9 +96,13 @@ export class RoomBudget {
     );
   }
 
-  /** The most that stored messages may borrow. */
+  /**
+   * The most that stored messages may borrow. Bridges buffer only while storage is less than half full,
+   * so it is what is still free below that half. That is a quarter of an otherwise empty provider.
+   */
   get storedSize(): number {
-    return this.#storage?.bytes ?? Infinity;
+    const free = Math.max(0, -(this.#storage?.beyond(1 / 2) ?? -Infinity));
+    return free + Math.min(this.#atStart.storedBytes, RESTORED_CREDIT * free);
   }
 
   /** The most that one queue may borrow. */
@@ -106,35 +112,28 @@ export class RoomBudget {
 
   useStorage(storage: StorageRoom): void {
     this.#storage = storage;
-    storage.watch(() => {
-      this.makeRoom();
-      if (this.#untilTight.size === 0 || !storage.isTight) return;
-      for (const end of this.#untilTight.values()) end();
-      this.#untilTight.clear();
-      storage.free();
-    });
+    storage.watch(() => this.#review());
+  }
+
+  /** Call it when all queues are restored. */
+  started(): void {
+    this.#atStart = { storedBytes: this.#storedBytes, time: this.clock.monotonic() };
+    this.#cutRestored(FULL_FROM);
   }
 
   get isStorageTight(): boolean {
-    return this.#storage?.isTight === true;
-  }
-
-  /** Calls `end` before storage comes to evict messages. Undefined cancels that. */
-  whenStorageIsTight(borrower: RoomBorrower, end: (() => void) | undefined): void {
-    if (end === undefined) this.#untilTight.delete(borrower);
-    else if (this.#storage?.isTight) end();
-    else this.#untilTight.set(borrower, end);
+    return this.#storage !== undefined && this.#storage.beyond(TIGHT_FROM) >= 0;
   }
 
   /** Returns what is not lent, which is negative if too much is. */
   left(isStored: boolean): number {
-    const left = Math.max(0, this.size - this.windowBytes) - this.#queueBytes;
+    const left = Math.max(0, this.size - this.windowBytes) - this.queueBytes;
     return isStored ? Math.min(left, this.storedSize - this.#storedBytes) : left;
   }
 
   /** Call it after `borrower.borrowed` has changed by `bytes`. */
-  count(borrower: RoomBorrower, bytes: number): void {
-    this.#queueBytes += bytes;
+  count(borrower: Loan, bytes: number): void {
+    this.queueBytes += bytes;
     if (borrower.isStored) this.#storedBytes += bytes;
     if (borrower.borrowed === 0) return void this.#borrowers.delete(borrower);
     this.#borrowers.add(borrower);
@@ -143,12 +142,49 @@ export class RoomBudget {
 
   /** Recalls room from the largest borrowers, until no more is lent than may be. */
   makeRoom(): void {
-    while (this.#queueBytes > 0 && this.left(false) < 0) recallFromLargest([...this.#borrowers]);
+    while (this.queueBytes > 0 && this.left(false) < 0) {
+      recallFromLargest([...this.#borrowers], this.size < MOST_BYTES ? "low_memory" : "queue_full");
+    }
     if (this.#storedBytes === 0 || this.left(true) >= 0) return;
-    const stored = [...this.#borrowers].filter(({ isStored }) => isStored);
-    const before = this.#storedBytes;
-    while (this.#storedBytes > this.storedSize) recallFromLargest(stored);
-    if (before - this.#storedBytes >= FREE_AT_ONCE_BYTES) this.#storage!.free();
+    const stored = this.#storedLoans;
+    while (this.#storedBytes > this.storedSize) recallFromLargest(stored, "low_storage");
+    if (this.#storage!.freeing >= FREE_AT_ONCE_BYTES) this.#storage!.free();
+  }
+
+  get #storedLoans(): Loan[] {
+    return [...this.#borrowers].filter(({ isStored }) => isStored);
+  }
+
+  #review(): void {
+    this.makeRoom();
+    this.#cutRestored(TIGHT_FROM);
+    const lacking = this.#storedBytes > 0 ? this.#storage!.lackingOnDisk : 0;
+    if (lacking === 0) return;
+    this.#free(lacking, this.#storedLoans, borrowedBy, (loan, to) => loan.recall(to, "disk_full"));
+  }
+
+  /** A provider evicts by age, so the backlogs of absent readers would cost others their messages. */
+  #cutRestored(share: number): void {
+    const beyond = this.restored.size > 0 ? this.#storage!.beyond(share) : 0;
+    if (beyond <= 0) return;
+    this.#free(beyond, [...this.restored], (loan) => loan.unclaimed, (loan, to) => loan.cut(to));
+  }
+
+  /** Cuts those that hold most, until `bytes` become free. A message is free once all have dropped it. */
+  #free(
+    bytes: number,
+    loans: readonly Loan[],
+    held: (loan: Loan) => number,
+    cut: (loan: Loan, most: number) => void,
+  ): void {
+    const storage = this.#storage!;
+    const wanted = bytes > storage.freeing ? bytes + FREE_AT_ONCE_BYTES : 0;
+    for (let largest; storage.freeing < wanted && (largest = largestOf(loans, held)) > 0;) {
+      const missing = wanted - storage.freeing;
+      const near = loans.filter((loan) => held(loan) > Math.max(0, largest - missing));
+      for (const loan of near) cut(loan, Math.max(0, Math.floor(largest - missing / near.length)));
+    }
+    storage.free(true);
   }
 
   /** Recalls room from those whose loans take the most memory, until all together take little. */
@@ -161,13 +197,13 @@ export class RoomBudget {
     let left = SHARE_OF_MEMORY.slowing * this.memoryLimit;
     for (const [index, { borrower, bytes }] of held.entries()) {
       const part = Math.min(bytes, left / (held.length - index));
-      if (part < bytes) borrower.recall(Math.floor(borrower.borrowed * part / bytes));
+      if (part < bytes) borrower.recall(Math.floor(borrower.borrowed * part / bytes), "low_memory");
       left -= part;
     }
   }
 
-  #isOnDisk({ isStored }: RoomBorrower): boolean {
-    return isStored && !this.#storage?.isMemory;
+  #isOnDisk({ isStored }: Loan): boolean {
+    return isStored && this.#storage?.provider.kind !== "memory";
   }
 
   /** Call it before the storage is closed. */
@@ -179,18 +215,24 @@ export class RoomBudget {
   #reviewLater(): void {
     this.#timer ??= this.timers.after(REVIEW_MS, () => {
       this.#timer = undefined;
+      if (this.clock.monotonic() - this.#atStart.time > RETURN_MS) this.#atStart.storedBytes = 0;
       this.#storage?.changed();
-      this.makeRoom();
+      this.#review();
       if (memory.slowing) {
         this.returnMemory([...this.#borrowers].filter((each) => !this.#isOnDisk(each)));
       }
-      if (this.#queueBytes > 0) this.#reviewLater();
+      if (this.queueBytes > 0) this.#reviewLater();
     }, "roughly");
   }
 }
 
-/** Cutting all to 15/16 of the largest is cheaper than a search for each message. */
-function recallFromLargest(borrowers: readonly RoomBorrower[]): void {
-  const largest = borrowers.reduce((most, { borrowed }) => Math.max(most, borrowed), 0);
-  for (const borrower of borrowers) borrower.recall(Math.floor(largest * 15 / 16));
+const borrowedBy = ({ borrowed }: Loan) => borrowed;
+
+export function largestOf(loans: Iterable<Loan>, held: (loan: Loan) => number): number {
+  return Iterator.from(loans).reduce((most, loan) => Math.max(most, held(loan)), 0);
+}
+
+function recallFromLargest(loans: readonly Loan[], cause: SubscriberLossCause): void {
+  const most = Math.floor(CUT_TO * largestOf(loans, borrowedBy));
+  for (const loan of loans) loan.recall(most, cause);
 }

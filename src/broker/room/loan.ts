@@ -2,7 +2,8 @@ import type { Limits } from "../../config/configuration.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { type BurstKey, type Bursts, PLACE_BYTES, readingMs, UNSEEN_BYTES } from "../bursts.ts";
-import type { RoomBorrower } from "./budget.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
+import { RETURN_MS } from "./budget.ts";
 
 /**
  * The interval in ms at which the broker checks that a client is still reading. If
@@ -10,11 +11,8 @@ import type { RoomBorrower } from "./budget.ts";
  */
 const CHECK_MS = 5_000;
 
-/**
- * How long a restored queue may grow while its client is away. Clients back off while the broker is
- * down, some for ten minutes.
- */
-const RETURN_MS = { least: 30_000, most: 900_000 };
+/** How long a restored queue waits for its client once its excess has doubled. */
+const SHORT_RETURN_MS = 30_000;
 
 /** The part of `PLACE_BYTES` that a `Loan` itself holds. */
 const LOAN_PLACE_BYTES = 32;
@@ -26,9 +24,6 @@ const LOAN_PLACE_BYTES = 32;
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
 }
-
-/** Whether a restored queue had passed its limit while its client was connected, or away. */
-export type BacklogOrigin = "lag" | "absence";
 
 /**
  * The reader of a delivery queue: one session, or all members of a shared subscription together.
@@ -57,24 +52,34 @@ export interface Borrower {
   readonly isStored: boolean;
   /** True if the oldest delivery has QoS 0. Fresh ones are worth more, so no room is borrowed for it. */
   readonly oldestIsExpendable?: boolean;
-  /** Moves the limit by `bytes` of borrowed room, which are negative when it is returned. */
-  raiseLimit(bytes: number): void;
-  /**
-   * Drops all expired deliveries instead, if there are any. It must call `Loan.taken`, which returns the
-   * freed memory to the shared pool.
-   */
-  dropOldest(): void;
+  /** For queues that share a limit. The `bytes` of borrowed room are negative when it is returned. */
+  raiseLimit?(bytes: number): void;
+  /** Drops all expired deliveries instead, if there are any. It must call `Loan.taken`. */
+  dropOldest(cause: SubscriberLossCause): void;
 }
 
 /**
- * Enforces the size limit of one delivery queue. What exceeds it is first `lent` by the pool for bursts.
- * Only what would then be dropped is `borrowed` from the budget, which also serves absent clients. The
- * pool is repaid first, so a queue takes no more of it than it would without the budget.
+ * Enforces the size limit of one delivery queue. Its excess goes into the burst buffer while the reader
+ * reads, and only what would then be dropped goes into borrowed room, which also serves absent readers.
+ *
+ * ```
+ * within limit --- grows, reader connected ---> bursting --- reader stalls or is gone,
+ *   |                                             ^  |       or the buffer is full
+ *   |                        grows, reader reads  |  v
+ *   +------------- grows, reader away -------> borrowing --- recalled ---> drops its oldest
+ *                                                 ^
+ * start --> restored --- grows, and the reader stays away too long
+ *              +-------- storage is tight, reader away ---> drops its oldest
+ * ```
+ *
+ * A queue that may not borrow drops instead. Each state ends when the queue is back within its limit.
+ * They can overlap, and the burst buffer is then left first, so a queue uses no more of it than it would
+ * without borrowed room.
  */
-export class Loan implements RoomBorrower {
+export class Loan {
   readonly #keys = new Fifo<BurstKey>();
   readonly #sizes = new Fifo<number>();
-  #lent = 0;
+  #burst = 0;
   #borrowed = 0;
   #largest = 0;
   #checkTimer: Timer | undefined;
@@ -86,14 +91,8 @@ export class Loan implements RoomBorrower {
   /** The value of `reader.progress` when the queue last grew beyond its size limit. */
   #seenAt = -1;
   #onTrust = 0;
-  /**
-   * The bytes by which the queue exceeded its limit at the broker's start. It is undefined once the
-   * queue is back within the limit.
-   */
-  #restored: number | undefined;
-  /** The value of `reader.progress` at the broker's start. */
-  #restoredAt = -1;
-  #origin: BacklogOrigin = "lag";
+  /** The excess at the start, while the queue is restored and may grow. */
+  #restoredExcess: number | undefined;
   /** True while the borrowed room is only what a start assumed, and may stand for a burst. */
   #assumed = false;
 
@@ -105,8 +104,8 @@ export class Loan implements RoomBorrower {
     private readonly overhead: number,
   ) {}
 
-  get lent(): number {
-    return this.#lent;
+  get inBurstBuffer(): number {
+    return this.#burst;
   }
 
   get memoryBytes(): number {
@@ -128,32 +127,29 @@ export class Loan implements RoomBorrower {
   }
 
   /**
-   * A queue may start to use the pool only while its client is connected, or if it was restored. If
-   * the client then disconnects, the queue may go on using the pool until the next periodic check
-   * finds no progress.
+   * A queue may start to use the burst buffer only while its client is connected, or if it was restored.
+   * If the client then disconnects, the queue may go on until the next check finds no progress.
    */
   get granted(): boolean {
     const { reader, bursts: { limits } } = this;
-    if (this.#lent > 0) {
+    if (this.#burst > 0) {
       return reader.progress !== this.#seenAt ||
         this.#onTrust < trustedBytes(limits);
     }
-    return limits.burstBytes > 0 && (reader.connected || this.#restored !== undefined) &&
+    return limits.burstBytes > 0 && (reader.connected || this.#restoredExcess !== undefined) &&
       reader.progress !== this.#stoppedAt;
   }
 
   /**
-   * Called at the broker's start for a queue that may have used the pool before. It keeps all its
-   * messages, and may grow until its client returns. A queue that is larger than the pool may not,
+   * Called at the broker's start for a queue that may have been above its limit. It keeps its
+   * messages, and may grow until its client returns. One that is larger than the burst buffer may not,
    * or repeated restarts would let it grow without end.
    */
-  restored(origin: BacklogOrigin): void {
-    this.#origin = origin;
-    this.#restoredAt = this.reader.progress;
+  restored(): void {
+    this.bursts.room.restored.add(this);
     this.#borrowAgain();
     const { excess } = this.list;
-    if (excess <= this.bursts.limits.burstBytes) this.#restored = Math.max(0, excess);
-    if (this.bursts.room.lends) this.#yieldToOthers();
+    if (excess <= this.bursts.limits.burstBytes) this.#restoredExcess = Math.max(0, excess);
   }
 
   /** Lets the budget recall a restored queue's room. A queue far beyond the budget was a burst. */
@@ -167,60 +163,48 @@ export class Loan implements RoomBorrower {
 
   /** Called when a delivery of `bytes` was added to a queue that is above its size limit. */
   added(key: BurstKey, bytes: number): void {
-    const { bursts, granted, lent, reader: { progress } } = this;
-    if (!granted && lent === 0) return this.#enforceLimit();
+    const { bursts, granted, inBurstBuffer: before, reader: { progress } } = this;
+    if (!granted && before === 0) {
+      const refusal = this.#refusal;
+      return refusal ? this.#dropTo(0, refusal) : this.#borrowRest();
+    }
     if (progress !== this.#seenAt) this.#onTrust = 0;
     this.#seenAt = progress;
     this.#onTrust += bytes + PLACE_BYTES;
     this.#keys.push(key);
     this.#sizes.push(bytes);
-    this.#lent += bytes + this.overhead;
+    this.#burst += bytes + this.overhead;
     this.#largest = Math.max(this.#largest, bytes);
     bursts.count(key, bytes, 1);
     if (this.#checkTimer === undefined) {
-      bursts.loans.add(this);
+      bursts.users.add(this);
       this.#watch(0);
     }
-    if (!granted) this.shrink(Math.max(lent, trustedBytes(bursts.limits) + (this.#restored ?? 0)));
+    const restored = this.#restoredExcess ?? 0;
+    if (!granted) this.shrinkBurst(Math.max(before, trustedBytes(bursts.limits) + restored));
     bursts.makeRoom();
-    this.#yieldToOthers();
   }
 
-  /** What a queue holds while the broker waits for its client must not evict the messages of others. */
-  #yieldToOthers(): void {
-    if (!this.#seemsAbandoned) return;
-    this.bursts.room.whenStorageIsTight(this, () => {
-      if (!this.#seemsAbandoned) return;
-      this.#giveUp();
-      this.#enforceLimit();
-    });
+  /** The excess of a queue whose reader is away. */
+  get unclaimed(): number {
+    return this.reader.connected || this.list.length <= 1 ? 0 : this.list.excess;
   }
 
-  /**
-   * True if the client has not been back since the start, and its queue filled in its absence, may be
-   * in borrowed room, or has doubled its excess.
-   */
-  get #seemsAbandoned(): boolean {
-    const { reader } = this;
-    if (reader.connected || reader.progress !== this.#restoredAt) return false;
-    return this.#origin === "absence" || this.#assumed || this.#lent > (this.#restored ?? Infinity);
-  }
-
-  #giveUp(): void {
-    this.#stoppedAt = this.reader.progress;
-    this.shrink(0);
+  cut(mostUnclaimed: number): void {
+    while (this.unclaimed > mostUnclaimed) this.list.dropOldest("low_storage");
   }
 
   /** Called when the delivery queue has become shorter. */
   taken(): void {
     const { list } = this;
-    if (this.#restored !== undefined && list.excess + this.#borrowed <= 0) {
-      this.#restored = undefined;
+    if (list.excess + this.#borrowed <= 0) {
+      this.bursts.room.restored.delete(this);
+      this.#restoredExcess = undefined;
     }
-    while (this.#lent > 0) {
-      const rest = this.#lent - this.#sizes.peek()! - this.overhead;
+    while (this.#burst > 0) {
+      const rest = this.#burst - this.#sizes.peek()! - this.overhead;
       if (rest < list.excess && this.#keys.length <= list.length) return;
-      this.#repay();
+      this.#leaveBuffer();
     }
     if (this.#borrowed === 0) return;
     const unused = list.length === 0 ? this.#borrowed : Math.min(this.#borrowed, -list.excess);
@@ -228,66 +212,63 @@ export class Loan implements RoomBorrower {
   }
 
   /** The newest delivery is never dropped. */
-  shrink(most: number): void {
-    if (this.#lent > most && this.#mayBorrow) {
-      while (this.#lent > most) this.#repay();
-      return this.#borrowRest();
+  shrinkBurst(most: number): void {
+    if (this.#burst <= most) return;
+    const refusal = this.#refusal;
+    while (this.#burst > most) {
+      if (refusal && this.list.length > 1 && this.list.excess > 0) this.list.dropOldest(refusal);
+      else this.#leaveBuffer();
     }
-    while (this.#lent > most) {
-      if (this.list.length > 1 && this.list.excess > 0) this.list.dropOldest();
-      else this.#repay();
-    }
+    if (refusal === undefined) this.#borrowRest();
   }
 
-  recall(most: number): void {
+  /** Drops the oldest messages, until the queue borrows at most `most` bytes. */
+  recall(most: number, cause: SubscriberLossCause): void {
     if (this.#borrowed <= most) return;
-    const { list } = this;
-    const ofBurst = Math.max(list.excess, this.#lent);
+    const ofBurst = Math.max(this.list.excess, this.#burst);
     this.#borrow(most - this.#borrowed);
-    const isBurst = this.#origin === "lag" || this.reader.connected || this.#lent > 0;
-    if (this.#assumed && isBurst) return;
-    while (list.excess > ofBurst && list.length > 1) list.dropOldest();
+    const isBurst = this.#assumed && (this.reader.connected || this.#burst > 0);
+    // Only a full disk takes messages from what may be a burst, because writes would fail.
+    if (!isBurst || cause === "disk_full") this.#dropTo(ofBurst, cause);
   }
 
-  get #mayBorrow(): boolean {
+  #dropTo(excess: number, cause: SubscriberLossCause): void {
+    while (this.list.excess > excess && this.list.length > 1) this.list.dropOldest(cause);
+  }
+
+  /** Why the queue may not borrow, or undefined if it may. */
+  get #refusal(): SubscriberLossCause | undefined {
     const { list, bursts: { room } } = this;
-    return room.mostForOne > 0 && !list.oldestIsExpendable &&
-      (!list.isStored || room.storedSize > 0);
+    if (room.mostForOne === 0 || list.oldestIsExpendable) return "queue_full";
+    return list.isStored && room.storedSize === 0 ? "low_storage" : undefined;
   }
 
-  /** Borrows room for all that neither the limit nor the pool covers. */
+  /** Borrows room for all that neither the limit nor the burst buffer covers. */
   #borrowRest(): void {
     const { room } = this.bursts;
-    const missing = this.list.excess - this.#lent;
+    const missing = this.list.excess - this.#burst;
     this.#assumed = false;
     if (missing <= 0) return;
     this.#borrow(missing);
-    this.recall(room.mostForOne);
+    this.recall(room.mostForOne, "queue_full");
     room.makeRoom();
   }
 
   #borrow(bytes: number): void {
     this.#borrowed += bytes;
-    this.list.raiseLimit(bytes);
+    this.list.raiseLimit?.(bytes);
     this.bursts.room.count(this, bytes);
   }
 
-  #repay(): void {
+  #leaveBuffer(): void {
     const bytes = this.#sizes.shift()!;
-    this.#lent -= bytes + this.overhead;
+    this.#burst -= bytes + this.overhead;
     this.bursts.count(this.#keys.shift()!, bytes, -1);
-    if (this.#lent > 0) return;
-    this.bursts.loans.delete(this);
-    this.bursts.room.whenStorageIsTight(this, undefined);
+    if (this.#burst > 0) return;
+    this.bursts.users.delete(this);
     this.#checkTimer?.cancel();
     this.#checkTimer = undefined;
     this.#largest = 0;
-  }
-
-  #enforceLimit(): void {
-    if (this.#mayBorrow) return this.#borrowRest();
-    const { list } = this;
-    while (list.excess > 0 && list.length > 1) list.dropOldest();
   }
 
   /**
@@ -304,14 +285,15 @@ export class Loan implements RoomBorrower {
       if (this.bursts.stopping) return;
       if (reader.progress !== progress) return this.#watch(0);
       if (stalledMs < this.#patienceMs()) return this.#watch(stalledMs + checkMs);
-      this.#giveUp();
+      this.#stoppedAt = progress;
+      this.shrinkBurst(0);
     });
   }
 
   /** Returns how long the client may make no progress. */
   #patienceMs(): number {
     const { reader } = this;
-    const restored = this.#restored;
+    const restored = this.#restoredExcess;
     if (reader.connected) {
       // The broker does not store whether a client has acknowledged anything.
       const unseen = reader.mayBeReading || restored !== undefined ? UNSEEN_BYTES : this.#largest;
@@ -320,6 +302,6 @@ export class Loan implements RoomBorrower {
     if (restored === undefined) return 0;
     // After a kill, an abandoned queue is a little above its limit too, since its last drops were
     // not stored. It must not fill the storage, so the long wait ends when the excess has doubled.
-    return this.#lent > restored ? RETURN_MS.least : RETURN_MS.most;
+    return this.#burst > restored ? SHORT_RETURN_MS : RETURN_MS;
   }
 }

@@ -19,7 +19,7 @@ export interface DeliveryQueue {
   readonly bytes: number;
   /** Estimates its memory without the messages, which are stored or which other queues may share. */
   measure(): number;
-  dropOldest(): void;
+  dropOldest(cause: "low_memory"): void;
 }
 
 /** All three are bytes of memory. */
@@ -55,7 +55,7 @@ export function shortenQueues(
       // Places differ in their memory, so the first drops may free all that is wanted.
       const step = Math.ceil(STEP * queue.length);
       const count = Math.min(step, Math.ceil(extraPlaces(queue) * (extra - part) / extra));
-      for (let n = 0; n < count; n++) queue.dropOldest();
+      for (let n = 0; n < count; n++) queue.dropOldest("low_memory");
       dropped += count;
     }
     left -= Math.min(extra, part);

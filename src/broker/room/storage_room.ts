@@ -1,51 +1,52 @@
 import type { Provider } from "../../storage/contract.ts";
 
-/** Rows, indexes and the write-ahead log take more of a disk than the messages count. */
-const SHARE_OF_FREE_DISK = 1 / 4;
+/** From this part of `max_bytes` on, the buffers of bridges are cut, and evictions are near. */
+export const TIGHT_FROM = 3 / 4;
 
-/** From this part of `max_bytes` on, evictions are near. */
-const TIGHT_FROM = 3 / 4;
-
-/**
- * Says how much of the sessions' provider may be lent to queues.
- *
- * A provider at `max_bytes` evicts the oldest messages, whoever they are for, and bridges buffer only
- * while it is less than half full. So queues may borrow only as much as is still free below that half.
- * That is a quarter of an otherwise empty provider, and all is returned before anybody else is short.
- */
+/** Measures the room in the sessions' provider, and frees that of dropped messages. */
 export class StorageRoom {
-  #bytes: number | undefined;
-  #used = 0;
+  #used: number | undefined;
   #stopped = false;
 
   constructor(
-    private readonly provider: Provider,
+    readonly provider: Provider,
     private readonly maxBytes: number | undefined,
-    /** Deletes the dropped messages without the usual delay. */
-    readonly free: () => void,
+    private readonly log: { readonly undeletedBytes: number; flush(): Promise<void> },
   ) {}
 
-  get bytes(): number {
-    return this.#bytes ??= this.#stopped ? Infinity : this.#measure();
+  /** Returns the bytes that are used beyond this part of `max_bytes`, which are negative below it. */
+  beyond(share: number): number {
+    if (this.#stopped) return -Infinity;
+    if (this.#used === undefined) {
+      const { bytes, freeBytes = 0, waitingBytes } = this.provider.statistics();
+      this.#used = bytes - freeBytes + waitingBytes;
+    }
+    return this.#used - share * (this.maxBytes ?? Infinity);
   }
 
-  get isTight(): boolean {
-    return this.bytes === 0 && this.#used >= TIGHT_FROM * (this.maxBytes ?? Infinity);
+  get lackingOnDisk(): number {
+    return this.#stopped ? 0 : this.provider.lackingDiskBytes ?? 0;
   }
 
-  get isMemory(): boolean {
-    return this.provider.kind === "memory";
+  /** The bytes of dropped messages that are yet to be deleted. */
+  get freeing(): number {
+    return this.log.undeletedBytes;
+  }
+
+  /** Deletes the dropped messages without the usual delay. */
+  free(isAheadOfPublishes = false): void {
+    const deletion = this.log.flush();
+    if (isAheadOfPublishes) this.provider.publishAfter?.(deletion);
   }
 
   changed(): void {
-    this.#bytes = undefined;
+    this.#used = undefined;
   }
 
-  /** Calls `review` after publishes have been submitted, if anybody has asked for `bytes` before. */
+  /** Calls `review` after publishes have been submitted, if anybody has called `beyond` before. */
   watch(review: () => void): void {
-    if (this.maxBytes === undefined && this.provider.freeDiskBytes === undefined) return;
     this.provider.onSubmit = () => {
-      if (this.#bytes === undefined) return;
+      if (this.#used === undefined) return;
       this.changed();
       // The provider is in the middle of a write, and the review may delete messages.
       queueMicrotask(review);
@@ -54,15 +55,5 @@ export class StorageRoom {
 
   stop(): void {
     this.#stopped = true;
-    this.changed();
-  }
-
-  #measure(): number {
-    const { provider, maxBytes = Infinity } = this;
-    const { bytes, freeBytes = 0, waitingBytes } = provider.statistics();
-    this.#used = bytes - freeBytes + waitingBytes;
-    const belowHalf = maxBytes / 2 - this.#used;
-    const onDisk = SHARE_OF_FREE_DISK * ((provider.freeDiskBytes ?? Infinity) + freeBytes);
-    return Math.max(0, Math.min(belowHalf, onDisk));
   }
 }

@@ -9,7 +9,8 @@ import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
 import { EXPIRED_KEPT_MS, type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import { Serial } from "../../platform/async/serial.ts";
-import { type BacklogOrigin, type Borrower, type BurstReader, Loan } from "../room/loan.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
+import { type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { LogRows } from "../session/log_rows.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import { type MessageSource, screen } from "../session/sending.ts";
@@ -57,7 +58,7 @@ export class Backlog implements Flushable, Borrower {
    * The unacknowledged QoS 1 messages that were sent to members without a persistent session. Such
    * a message is requeued if the member's session ends.
    */
-  readonly #lent = new Map<Offset, Owed>();
+  readonly #sent = new Map<Offset, Owed>();
   /**
    * The offsets of the messages that the next storage write must remove from the group's list of
    * requeued messages.
@@ -67,7 +68,6 @@ export class Backlog implements Flushable, Borrower {
   #dirty = false;
   readonly #writes = new Serial();
   readonly #loan: Loan;
-  #borrowed = 0;
   #timer: Timer | undefined;
   readonly #pages: LogPages;
   /** The queued messages that are only for now, and that a member could take when they arrived. */
@@ -95,7 +95,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   get excess(): number {
-    return this.bytes - this.context.limits.sessionQueueBytes - this.#borrowed;
+    return this.bytes - this.context.limits.sessionQueueBytes - this.#loan.borrowed;
   }
 
   get bytes(): number {
@@ -123,8 +123,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /** Called at startup, when the queue is complete. */
-  restored(origin: BacklogOrigin): void {
-    if (this.excess > 0) this.#loan.restored(origin);
+  restored(): void {
+    if (this.excess > 0) this.#loan.restored();
   }
 
   /** The requeue must already be recorded in storage. */
@@ -168,10 +168,6 @@ export class Backlog implements Flushable, Borrower {
     return this.#owed.measure() + this.#returned.measure() + this.#loan.memoryBytes;
   }
 
-  raiseLimit(bytes: number): void {
-    this.#borrowed += bytes;
-  }
-
   /** @param keptMs nothing is dropped unless some message has been expired for so long */
   dropExpired(keptMs = 0): boolean {
     const { length, context: { clock }, broadcastLog: { expiries } } = this;
@@ -187,10 +183,10 @@ export class Backlog implements Flushable, Borrower {
     return true;
   }
 
-  dropOldest(): void {
+  dropOldest(cause: SubscriberLossCause): void {
     if (this.dropExpired()) return;
     if (!this.broadcastLog.evictions.isReported(this.#first!.offset)) {
-      this.context.subscriberLosses.ofShare(this.owner, "queue_full");
+      this.context.subscriberLosses.ofShare(this.owner, cause);
     }
     this.#drop("backlog_full");
     this.owner.overflowed();
@@ -266,10 +262,10 @@ export class Backlog implements Flushable, Borrower {
     this.#drop("not_authorized");
   }
 
-  #drop(cause: ShareDropCause, { offset } = this.#shift()): void {
+  #drop(cause: ShareDropCause, { offset, bytes } = this.#shift()): void {
     this.context.counters.sharesDropped.add(cause);
     this.#forgetRow(offset);
-    this.broadcastLog.settle(offset);
+    this.broadcastLog.settle(offset, bytes);
     this.#touch();
   }
 
@@ -293,7 +289,7 @@ export class Backlog implements Flushable, Borrower {
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
     const { owed } = due;
-    if (keeps) this.#lent.set(owed.offset, owed);
+    if (keeps) this.#sent.set(owed.offset, owed);
     else this.#forgetRow(owed.offset);
     this.context.counters.sharesDrained++;
     this.#touch();
@@ -325,15 +321,15 @@ export class Backlog implements Flushable, Borrower {
   }
 
   finished(offset: Offset): void {
-    if (this.#lent.delete(offset) || this.#assigned.delete(offset)) this.#touch();
+    if (this.#sent.delete(offset) || this.#assigned.delete(offset)) this.#touch();
     this.#forgetRow(offset);
     this.broadcastLog.settle(offset);
   }
 
   lentReturns(offset: Offset): void {
-    const owed = this.#lent.get(offset);
+    const owed = this.#sent.get(offset);
     if (owed === undefined) return;
-    this.#lent.delete(offset);
+    this.#sent.delete(offset);
     this.#returned.insert(owed);
     this.#added(this.#returned, owed);
     this.#touch();
@@ -364,7 +360,7 @@ export class Backlog implements Flushable, Borrower {
     for (const [offset, holder] of this.#assigned) {
       if (holder !== window && offset < cursor) cursor = offset;
     }
-    for (const offset of this.#lent.keys()) {
+    for (const offset of this.#sent.keys()) {
       if (!this.#rows.has(offset) && offset < cursor) cursor = offset;
     }
     for (const { offset } of this.#returned.values()) {
@@ -395,13 +391,13 @@ export class Backlog implements Flushable, Borrower {
 
   async #write(priority: Priority): Promise<void> {
     const { owner } = this;
-    const rowless = [...this.#lent.keys(), ...this.#returned.values().map(({ offset }) => offset)]
+    const rowless = [...this.#sent.keys(), ...this.#returned.values().map(({ offset }) => offset)]
       .filter((offset) => !this.#rows.has(offset));
     if (rowless.length > 0) {
       const returned = rowless.map((offset) => ({ group: owner.name, offset }));
       await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
       for (const offset of rowless) {
-        if (this.#lent.has(offset) || this.#isReturned(offset)) this.#rows.add(offset);
+        if (this.#sent.has(offset) || this.#isReturned(offset)) this.#rows.add(offset);
         else this.#taken.push(offset);
       }
     }

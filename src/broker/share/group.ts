@@ -1,5 +1,6 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { BorrowedMessage, Message, Offset } from "../../storage/record.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
 import type { Context } from "../context.ts";
 import type { BroadcastLog, MemoryRecipient, Recipient } from "../broadcast/log.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
@@ -235,7 +236,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   }
 
   /** Counts a message that no member gets. It is a loss only if one would have got it at QoS 1 or 2. */
-  dropped(message: Message, cause: "queue_full" | "too_large"): void {
+  dropped(message: Message, cause: SubscriberLossCause): void {
     this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
     const wasOwed = message.qos > 0 &&
       this.members.all.some((member) =>

@@ -1,5 +1,6 @@
 import { ExpiringFifo } from "../../platform/collections/expiring_fifo.ts";
 import type { Message } from "../../storage/record.ts";
+import type { SubscriberLossCause } from "../drops/tally.ts";
 import { type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { Context } from "../context.ts";
 import { expiresAt } from "../session/delivery.ts";
@@ -14,12 +15,11 @@ export class LiveBacklog implements Borrower {
   readonly #waiting = new ExpiringFifo<Outgoing>();
   #bytes = 0;
   readonly #loan: Loan;
-  #borrowed = 0;
 
   constructor(
     private readonly group: BurstReader & {
       overflowed(): void;
-      dropped(message: Message, cause: "queue_full"): void;
+      dropped(message: Message, cause: SubscriberLossCause): void;
       lastChance(oldest: Outgoing): boolean;
     },
     private readonly context: Context,
@@ -36,7 +36,7 @@ export class LiveBacklog implements Borrower {
   }
 
   get excess(): number {
-    return this.#bytes - this.context.limits.sessionQueueBytes - this.#borrowed;
+    return this.#bytes - this.context.limits.sessionQueueBytes - this.#loan.borrowed;
   }
 
   get first(): Outgoing | undefined {
@@ -99,17 +99,13 @@ export class LiveBacklog implements Borrower {
     return this.first?.message.qos === 0;
   }
 
-  raiseLimit(bytes: number): void {
-    this.#borrowed += bytes;
-  }
-
-  dropOldest(): void {
+  dropOldest(cause: SubscriberLossCause): void {
     if (this.#dropExpired()) return;
     const oldest = this.first!;
     const placed = this.group.lastChance(oldest);
     this.shift();
     if (placed) return;
-    this.group.dropped(oldest.message, "queue_full");
+    this.group.dropped(oldest.message, cause);
     this.group.overflowed();
   }
 }

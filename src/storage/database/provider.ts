@@ -341,6 +341,9 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     await this.opened().writes.write("maintenance", { op: "probe", bytes });
     await this.flushes?.all();
   }
+  publishAfter(deletion: Promise<void>): void {
+    this.opened().writes.publishAfter(deletion);
+  }
   commitDeferred(): Promise<void> {
     return this.opened().writes.commitDeferred();
   }

@@ -25,6 +25,7 @@ import type { AddedStores, Failure, WorkerReply } from "../database/requests/mes
 import type { Opened, OpenWriter, WriterRequest } from "./messaging/file_messages.ts";
 import { ReadPool } from "../database/requests/read_pool.ts";
 import { LOW_SPACE_BYTES } from "../../platform/free_space.ts";
+import { DiskRoom } from "./file/disk_room.ts";
 import { availableBeside, SpaceWatch } from "./loop/space_watch.ts";
 import { Threads } from "./loop/threads.ts";
 import type { WorkerLink } from "./loop/worker_link.ts";
@@ -124,6 +125,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly #failedChecksums: ChecksumFailures;
   #awaitedLock: ProviderLock | undefined;
   readonly #lockedOut = new Int32Array(new SharedArrayBuffer(4));
+  readonly #diskRoom = new DiskRoom();
   #pages = 0;
   #freePages = 0;
   #pageSize = 0;
@@ -250,6 +252,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         lockTimeoutMs: this.options.lockTimeoutMs,
         publishWaits,
         lockedOut: this.#lockedOut.buffer,
+        diskRoom: this.#diskRoom.buffer,
         dropsIgnoredCommits,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
@@ -489,8 +492,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return { ...super.statistics(), failedChecksums: this.#failedChecksums };
   }
 
-  get freeDiskBytes(): number {
-    return this.opened().spaceWatch.available;
+  get lackingDiskBytes(): number {
+    return this.#diskRoom.lacking(this.opened().writes.waiting.bytes);
   }
 
   protected measure(): Measured {

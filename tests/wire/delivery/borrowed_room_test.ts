@@ -135,17 +135,6 @@ for (const filter of ["x", "$share/g/x"]) {
   });
 }
 
-Deno.test("borrowed room is returned when the disk fills", async () => {
-  await using house = await House.open(LINE);
-  await absent(house, "x");
-  await send(house, "x", 40);
-  const [provider] = house.providers.values();
-  assert.ok(provider.freeDiskBytes > 0 && dropped(house) === 0);
-  Object.defineProperty(provider, "freeDiskBytes", { value: 0 });
-  await house.time.pass(2_000);
-  await gets(house, "x", 20, 40);
-});
-
 Deno.test("borrowed room outlasts a stop and a kill", async () => {
   await using house = await House.open(LINE);
   await absent(house, "x");

@@ -127,6 +127,7 @@ export class WriteQueue {
   #held = false;
   #lastTurn: "publish" | "session" = "session";
   #publishesRanLast = false;
+  #deletionsAhead = 0;
   /**
    * The number of queued releases of holds. They are committed without waiting for the commit
    * interval.
@@ -198,6 +199,16 @@ export class WriteQueue {
 
   hurry(): void {
     if (this.#publishes.length > 0) this.#interval?.end();
+  }
+
+  /** `deletion` must not reject. */
+  publishAfter(deletion: Promise<void>): void {
+    this.#deletionsAhead++;
+    void deletion.then(() => {
+      this.#deletionsAhead--;
+      this.#signal();
+      this.#pumpSoon();
+    });
   }
 
   submit(entry: PublishEntry): void {
@@ -418,7 +429,7 @@ export class WriteQueue {
 
   #publishesAreDue(): boolean {
     const waiting = this.#publishes.length;
-    if (waiting === 0) return false;
+    if (waiting === 0 || this.#deletionsAhead > 0) return false;
     return this.#interval === undefined || this.#closed !== undefined ||
       this.#releases > 0 || waiting >= this.publishMost || this.#interval.isOver();
   }

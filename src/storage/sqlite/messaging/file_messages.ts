@@ -31,6 +31,8 @@ export interface OpenWriter {
   readonly publishWaits: SharedArrayBuffer;
   /** One Int32, which is nonzero while the writer has waited long for another program's lock. */
   readonly lockedOut?: SharedArrayBuffer;
+  /** The memory of a `DiskRoom`. */
+  readonly diskRoom?: SharedArrayBuffer;
   /** If the check of a start finds damage, the answer is its text, and the file is not opened. */
   readonly checks?: boolean;
   /** True to cut off what SQLite ignores at the end of the log, once the database is open. */

@@ -3,6 +3,7 @@ import { errorText } from "../../../../platform/log/log.ts";
 import { blockThread } from "../../../../platform/threads.ts";
 import type { ReserveShare } from "../../../database/writes/reserve.ts";
 import type { Say } from "../../messaging/file_messages.ts";
+import type { DiskRoom } from "../../file/disk_room.ts";
 import {
   type FreeSpace,
   LOW_SPACE_BYTES,
@@ -50,6 +51,12 @@ const OPENING_BYTES = 32 * KIB;
  * file.
  */
 const USABLE_LOG_BYTES = 128 * KIB;
+
+/**
+ * The last part of the room for publishes is not offered to queues that borrow. The file never shrinks,
+ * so the write-ahead log of a large write would lack that space for good.
+ */
+const UNOFFERED_BYTES = KIB * KIB;
 
 const TRANSACTIONS_PER_MEASURE = 16;
 
@@ -123,6 +130,8 @@ export class DiskSpace {
   #bytesLeft = 0;
   #waitAgainAt = -Infinity;
   #saidNoReserve = false;
+  /** True from a refused write until the next stored publish or measurement. */
+  #hasRefused = false;
 
   /**
    * True if publishes must be refused because the next checkpoint needs all the remaining disk
@@ -135,6 +144,7 @@ export class DiskSpace {
     private readonly transactions: SqliteTransactions,
     private readonly filePath: string,
     private readonly say: Say,
+    private readonly room: DiskRoom,
   ) {
     this.#reserve = new ReserveFile(filePath);
     this.#pageSize = pragmaNumber(this.database, "page_size");
@@ -151,9 +161,27 @@ export class DiskSpace {
   /** Never throws, because the transaction is already stored. */
   committed(bytes: number): void {
     this.#logUsed = true;
-    if (!this.#low) return;
+    if (!this.#low && !this.#hasRefused) return;
+    if (bytes > 0) this.#hasRefused = false;
     this.#bytesLeft -= bytes;
-    if (--this.#transactionsLeft <= 0 || this.#bytesLeft <= 0) this.adjust();
+    if (this.#low && (--this.#transactionsLeft <= 0 || this.#bytesLeft <= 0)) this.adjust();
+    else this.#tellRoom();
+  }
+
+  /** Call it when a write has failed for good on a full disk. Never throws. */
+  refused(): void {
+    this.#hasRefused = true;
+    this.#tellRoom();
+  }
+
+  /** After a refusal only the free pages count, because a quota may deny what the disk reports. */
+  #tellRoom(): void {
+    this.#guarded(() => {
+      const size = (name: string) => pragmaNumber(this.database, name) * this.#pageSize;
+      const most = this.#hasRefused ? 0 : this.#publishPages * this.#pageSize - UNOFFERED_BYTES;
+      const growth = Math.max(0, most - size("page_count"));
+      this.room.set(growth + size("freelist_count"), this.#hasRefused);
+    });
   }
 
   /** Never throws. */
@@ -162,6 +190,8 @@ export class DiskSpace {
       this.#measure();
       if (this.#checkpointIsDue() && this.#checkpoint()) this.#measure();
     });
+    this.#hasRefused = false;
+    this.#tellRoom();
   }
 
   /**

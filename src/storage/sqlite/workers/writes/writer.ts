@@ -13,6 +13,7 @@ import {
 } from "../connection/connection.ts";
 import { withTakenOffsetAsDamage } from "../bookkeeping/counters.ts";
 import { AlertsShare } from "../space/alerts_share.ts";
+import { DiskRoom } from "../../file/disk_room.ts";
 import { DiskSpace, withRoomToOpen } from "../space/disk_space.ts";
 import { SqliteTransactions } from "./transactions.ts";
 import {
@@ -274,7 +275,8 @@ export class SqliteWriter {
       Math.floor(alertsShareOf(request.reserveBytes) / opened.pageSize),
     );
     indexRecords(database, channels, this.say);
-    this.#disk = new DiskSpace(database, this.#transactions, request.filePath, this.say);
+    const room = new DiskRoom(request.diskRoom);
+    this.#disk = new DiskSpace(database, this.#transactions, request.filePath, this.say, room);
     this.#disk.start(request.lowSpace === true);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);
@@ -454,8 +456,10 @@ export class SqliteWriter {
   /** Tries to free space after a full-disk error, and returns whether to retry the transaction. */
   #recovers(fault: WriteFault, share: ReserveShare, attempts: number): boolean {
     if (fault.passed) return true;
-    return fault.failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
-      this.#disk.recover(fault.noSpace, share);
+    if (fault.failure.diskFull !== true) return false;
+    if (attempts < ATTEMPTS_ON_FULL_DISK && this.#disk.recover(fault.noSpace, share)) return true;
+    this.#disk.refused();
+    return false;
   }
 
   #rollback(): void {

@@ -1,0 +1,51 @@
+/** Borrowed room on a real disk that fills. */
+import assert from "node:assert/strict";
+import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { SmallDisk } from "../support/small_disk.ts";
+import { absent, kept, send } from "../support/waiting_readers.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+
+function startOn(disk: SmallDisk): Promise<BrokerProcess> {
+  return BrokerProcess.start(
+    (place) =>
+      configurationText({ ...place, database: `${disk.path}/broker.db` }, {
+        defaults: 2027,
+        channels: "log: {type: append}",
+      }),
+    undefined,
+    () => disk.command(),
+  );
+}
+
+Deno.test("D8.72 a queue keeps all that fits on a small disk, and then yields to a channel", async () => {
+  await using disk = await SmallDisk.mount("20m");
+  await using broker = await startOn(disk);
+  await absent(broker, "x", "$share/g/x");
+  await absent(broker, "y");
+  await send(broker, "x", 200);
+  assert.equal(await kept(broker, "x", 200), 200);
+  await send(broker, "y", 200);
+  await send(broker, "log/x", 190);
+  await send(broker, "log/x", 2, 1_000_000);
+  const count = await kept(broker, "y", 200);
+  assert.ok(count > 60 && count < 200, `${count} are kept`);
+});
+
+Deno.test("D8.72 on a disk that another program keeps full, writes get the room that they need", async () => {
+  await using disk = await SmallDisk.mount("64m");
+  await using broker = await startOn(disk);
+  await absent(broker, "x");
+  await send(broker, "x", 4_000, 2_500);
+  disk.fill();
+  // The broker may learn of the full disk from a refusal.
+  using writer = await WireClient.connected(broker.port);
+  await until("a stored picture", async () => {
+    await writer.publish({ topic: "log/x", payload: "x".repeat(50_000), qos: 1, packetId: 1 });
+    return (await writer.expect("puback")).reasonCode === 0;
+  });
+  await send(broker, "log/x", 40);
+  await send(broker, "log/x", 2, 300_000);
+  const count = await kept(broker, "x", 4_000);
+  assert.ok(count > 2_400 && count < 3_400, `${count} are kept`);
+});

@@ -1,0 +1,178 @@
+/** What borrowed room and restored backlogs give up when storage is tight, and what the alert blames. */
+import assert from "node:assert/strict";
+import { memory } from "../../../src/platform/memory/account.ts";
+import { House, overBoth } from "../../support/house.ts";
+import {
+  absent,
+  assertRestoredBacklogYields,
+  kept,
+  lagging,
+  PICTURE,
+  send,
+} from "../../support/waiting_readers.ts";
+
+const MIB = 1024 * 1024;
+const LINE = { defaults: 2027, broker: "session: {store_after: none}" };
+const BOUNDED = {
+  snapshots: true,
+  providerKeys: "max_bytes: 12MiB",
+  limits: "max_message_size: 64KiB",
+  channels: "log: {type: append}",
+};
+const SHARE = "$share/g/x";
+
+/** The causes that `subscriber_loss` names, without their numbers. */
+function causes(house: House): string[] {
+  return [...house.broker.context.subscriberLosses.problems()]
+    .flatMap(({ text }) => text.split("So far: ")[1].split("; "))
+    .map((words) => words.replace(/^\d+ messages? to /, ""));
+}
+
+const OF_STORAGE = ["a lack of spare storage (max_bytes)"];
+const OF_MEMORY = ["a lack of memory (limits.memory)"];
+
+function usedShare(house: House): number {
+  const { bytes, freeBytes = 0 } = house.providers.get("store").statistics();
+  return (bytes - freeBytes) / (12 * MIB);
+}
+
+for (const [filter, line] of [["x", {}], [SHARE, {}], ["x", LINE]]) {
+  const name = `the restored backlog of ${filter}, ${line === LINE ? "with" : "without"} the line,`;
+  overBoth(`D8.70 ${name} yields what a channel needs`, { ...BOUNDED, ...line }, async (house) => {
+    await assertRestoredBacklogYields(house, filter, () => house.restart());
+    assert.deepEqual([causes(house), house.counters.deliveriesEvicted], [OF_STORAGE, 0]);
+  });
+}
+
+for (const line of [{}, LINE]) {
+  const name = `${line === LINE ? "with" : "without"} the line`;
+  overBoth(`D8.70 a restored backlog is whole below three quarters, ${name}`, {
+    ...BOUNDED,
+    ...line,
+  }, async (house) => {
+    using _reader = await lagging(house, "x");
+    await send(house, "x", 100);
+    await house.restart();
+    await send(house, "log/x", 70);
+    assert.equal(await kept(house, "x", 100), 100);
+    assert.equal(house.broker.context.bursts.room.restored.size, 0);
+  }, ["memory"]);
+}
+
+overBoth(
+  "D8.70 a reader that is back keeps its restored backlog on tight storage",
+  BOUNDED,
+  async (house) => {
+    using _reader = await lagging(house, "x");
+    await send(house, "x", 200);
+    await house.restart();
+    const properties = { sessionExpiry: 60, receiveMaximum: 1 };
+    using _back = await house.client({ clientId: "x", cleanStart: false, properties });
+    await send(house, "log/x", 10);
+    assert.equal(await kept(house, "x", 200), 200);
+  },
+  ["memory"],
+);
+
+overBoth(
+  "D8.70 a start on full storage makes room before the first write",
+  BOUNDED,
+  async (house) => {
+    await absent(house, "valve");
+    await send(house, "valve", 1, 10);
+    using _reader = await lagging(house, "x");
+    await send(house, "x", 249);
+    await house.restart();
+    await send(house, "log/x", 2, 60_000);
+    assert.equal(house.counters.deliveriesEvicted, 0);
+    assert.equal(await kept(house, "valve", 1), 1);
+  },
+  ["memory"],
+);
+
+overBoth(
+  "D8.70 the largest restored backlog yields first, and a shared message counts once",
+  BOUNDED,
+  async (house) => {
+    using _small = await lagging(house, "small");
+    using _large = await lagging(house, "x");
+    await send(house, "small", 40);
+    using _twin = await lagging(house, "twin", "+");
+    await send(house, "x", 100);
+    await house.restart();
+    await send(house, "log/x", 60);
+    await house.settled();
+    assert.ok(usedShare(house) > 0.72 && usedShare(house) < 0.76, `${usedShare(house)} is used`);
+    assert.equal(await kept(house, "small", 40), 40);
+  },
+  ["memory"],
+);
+
+for (const waitMs of [0, 901_000]) {
+  overBoth(
+    `D8.71 a restored loan is returned before half of max_bytes is used, ${waitMs} ms after the start`,
+    {
+      ...BOUNDED,
+      ...LINE,
+    },
+    async (house) => {
+      await absent(house, "x");
+      await send(house, "x", 60);
+      await house.restart();
+      await send(house, "log/x", 35);
+      assert.deepEqual(causes(house), []);
+      if (waitMs > 0) await house.time.leap(waitMs);
+      else await send(house, "log/x", 55);
+      await house.settled();
+      assert.deepEqual(causes(house), OF_STORAGE);
+      assert.ok(usedShare(house) < 0.5, `${usedShare(house)} is used`);
+    },
+    ["memory"],
+  );
+}
+
+for (const filter of ["x", SHARE]) {
+  overBoth(`the alert blames max_bytes if it lets ${filter} borrow nothing`, {
+    ...BOUNDED,
+    ...LINE,
+  }, async (house) => {
+    await absent(house, "x", filter);
+    await send(house, "log/x", 130);
+    await send(house, "x", 25);
+    assert.deepEqual(causes(house), OF_STORAGE);
+  }, ["memory"]);
+
+  Deno.test(`D8.72 ${filter} gives a disk what it lacks once, and the alert blames the disk`, async () => {
+    await using house = await House.open(LINE);
+    await absent(house, "x", filter);
+    await send(house, "x", 60);
+    const lacks = [5 * PICTURE];
+    Object.defineProperty(house.providers.get("store"), "lackingDiskBytes", {
+      get: () => lacks.pop() ?? 0,
+    });
+    await house.time.pass(3_000);
+    assert.deepEqual(causes(house), ["a full disk"]);
+    assert.equal(await kept(house, "x", 60), 53);
+  });
+}
+
+Deno.test("the alert blames the memory for a small budget and a shortage, and the queue for 16 MiB", async () => {
+  for (
+    const [limit, count, slowing, expected] of [
+      ["32MiB", 110, false, OF_MEMORY],
+      ["32MiB", 60, true, OF_MEMORY],
+      ["1GiB", 340, false, ["a full queue (session_queue_bytes)"]],
+    ]
+  ) {
+    await using house = await House.open({
+      ...LINE,
+      provider: "memory",
+      limits: `memory: ${limit}`,
+    });
+    await absent(house, "x");
+    await send(house, "x", count);
+    Object.defineProperty(memory, "slowing", { value: slowing, configurable: true });
+    await house.time.pass(2_000).finally(() => delete memory.slowing);
+    assert.deepEqual(causes(house), expected);
+  }
+});
