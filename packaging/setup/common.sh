@@ -11,6 +11,10 @@ define_paths() {
   SERVICE_USER=saguin
   # This file tells a site of the setup from one that was made by hand.
   MARK=$ETC/.made-by-setup
+  # This one names the mosquitto.conf that a site came from.
+  MOVED_MARK=$ETC/.moved-from
+  MOSQUITTO_DROP_IN=/etc/systemd/system/mosquitto.service.d/saguin.conf
+  CERTBOT_HOOK=/etc/letsencrypt/renewal-hooks/deploy/saguin-setup
 }
 
 say() { printf '%s\n' "$@"; }

@@ -8,13 +8,15 @@ Usage: sudo saguin-setup [OPTION]...
 
 Makes saguin a service that starts at boot, with logins, TLS and daily backups.
 Run it again to renew the certificates or to add an option. From a newer
-archive, it makes a backup and upgrades.
+archive, it makes a backup and upgrades. With --from /etc/mosquitto, it takes
+over mosquitto's listeners, logins, rights and data, and then disables it.
 
   --backup-dir DIR  keep the backups there (default: /var/backups/saguin)
   --remote-page     let other machines open the web page, over TLS on port 9443
   --phone ntfy|URL  send alerts to a phone, through ntfy.sh or to this URL
   --secrets-on-fat  put passwords and keys into backups on a FAT disk too
-  --from PATH       bring a site back from backups, or from a folder of --init
+  --from PATH       make the site from mosquitto, backups or a folder of --init
+  --yes             move from mosquitto despite what its trial names
   --check           only check the site, with the rights of the service
   --help            print this text
 
@@ -23,7 +25,7 @@ END
 }
 
 read_flags() {
-  BACKUP_DIR='' REMOTE_PAGE=no PHONE='' SECRETS_ON_FAT=no FROM='' ONLY_CHECK=no
+  BACKUP_DIR='' REMOTE_PAGE=no PHONE='' SECRETS_ON_FAT=no FROM='' YES=no ONLY_CHECK=no ONLY_SETTLE=no
   while [ $# -gt 0 ]; do
     case $1 in
     --backup-dir=* | --phone=* | --from=*) take_value "${1%%=*}" "${1#*=}" ;;
@@ -33,6 +35,9 @@ read_flags() {
       ;;
     --remote-page) REMOTE_PAGE=yes ;;
     --secrets-on-fat) SECRETS_ON_FAT=yes ;;
+    --yes) YES=yes ;;
+    # The script starts itself with this flag, so --help leaves it out.
+    --settle-move) ONLY_SETTLE=yes ;;
     --check) ONLY_CHECK=yes ;;
     --help | -h) usage && exit ;;
     -*) die "${1%%=*} is no flag, or takes no value; --help lists the flags" ;;
@@ -42,9 +47,10 @@ read_flags() {
   done
   HAS_CHOICES=yes
   if [ "$BACKUP_DIR$PHONE $REMOTE_PAGE $SECRETS_ON_FAT" = " no no" ]; then HAS_CHOICES=no; fi
-  if [ "$ONLY_CHECK" = yes ] && [ "$FROM$HAS_CHOICES" != no ]; then
+  if [ "$ONLY_CHECK" = yes ] && [ "$FROM$HAS_CHOICES $YES" != "no no" ]; then
     die "--check changes nothing, so it takes no other flag"
   fi
+  find_mosquitto_file
   if [ -n "$FROM" ] && [ "$PHONE$REMOTE_PAGE" != no ]; then
     die "--from brings the site back as it was. Add --phone or --remote-page in a second run."
   fi

@@ -14,11 +14,17 @@ read_flags "$@"
 begin_run
 read_unit
 if [ "$ONLY_CHECK $UNIT_FILE" = "yes " ]; then die "there is no saguin.service to check"; fi
+if [ "$ONLY_CHECK" = no ]; then settle_interrupted_move; fi
 plan_program
 
 if [ "$ONLY_CHECK" = yes ]; then
   check_site
   sed '/^warning: /d; /^note: only sudo /d; /^passed$/d' "$WORK/said"
+  exit
+fi
+
+if wants_move; then
+  move_from_mosquitto
   exit
 fi
 

@@ -31,5 +31,9 @@ refuse_port() {
   if [ "$ports_unit" = "$ports_name.service" ]; then
     ports_advice="If you no longer need it, run \"sudo systemctl disable --now $ports_name\", and the setup again."
   fi
+  if [ "$ports_name" = mosquitto ] && [ -z "$MOSQUITTO_FILE" ]; then
+    ports_advice="$ports_advice
+To take over its clients and data instead, run the setup with --from /etc/mosquitto."
+  fi
   die "$ports_name (process $2${ports_unit:+ of $ports_unit}) has port $1, so nothing was changed." "$ports_advice"
 }

@@ -13,6 +13,7 @@ report() {
     report_site
   fi
   if [ -s "$WORK/notes" ]; then say "" | cat -s - "$WORK/notes"; fi
+  if [ -e "$PENDING/moved" ]; then cat "$PENDING/moved"; fi
 }
 
 report_line() { printf '  %-14s %s\n' "$1" "$2"; }
@@ -38,14 +39,22 @@ report_addresses() (
 )
 
 report_site() {
-  report_login "MQTT user" device users.passwd
+  if [ -e "$MOVED_MARK" ]; then
+    report_line "MQTT users" "those of mosquitto"
+  else
+    report_login "MQTT user" device users.passwd
+  fi
   report_login "Page login" admin operators.passwd
   if [ -n "$(site_fact ntfy_topic)" ]; then
     report_line Phone "in the app ntfy, subscribe to the topic $(site_fact ntfy_topic)"
   elif [ -n "$(site_fact phone)" ]; then
     report_line Phone "alerts go to $(site_fact phone)"
   fi
-  if [ -e "$ETC/ca.pem" ]; then report_line CA "$ETC/ca.pem, which clients need for TLS"; fi
+  if [ -e "$MOVED_MARK" ] && [ "$(site_fact tls)" = no ]; then
+    if [ "$(site_fact remote_page)" = yes ]; then report_line CA "$ETC/ca.pem, which browsers need for the page"; fi
+  elif [ -e "$ETC/ca.pem" ]; then
+    report_line CA "$ETC/ca.pem, which clients need for TLS"
+  fi
   if [ -n "$BACKUP_DIR" ]; then report_line Backups "$BACKUP_DIR"; fi
   report_line Configuration "$CONFIG; check a change with: sudo saguin-setup --check"
   if [ -e "$PENDING/device.password" ] || [ -e "$PENDING/admin.password" ]; then

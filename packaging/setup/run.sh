@@ -15,9 +15,10 @@ begin_run() {
   WORK=/run/saguin-setup
   # It exists from the first change until the report, and holds the passwords that are not yet shown.
   PENDING=/var/lib/saguin-setup
+  MOVE=$PENDING/move
   STAGE=/usr/lib/saguin-setup.tmp
   CHECK_UNIT=/run/systemd/system/saguin-check.service
-  RESTART=no RELOAD=no IS_CHANGING=no IS_UNINTERRUPTED=no
+  RESTART=no RELOAD=no IS_CHANGING=no IS_MOVING=no IS_UNINTERRUPTED=no
   # An interrupted run may have changed files that the running broker has not read.
   if [ -d "$PENDING" ]; then RESTART=yes; fi
   remove_temporary_files
@@ -101,6 +102,7 @@ remove_temporary_files() {
 # A second Ctrl-C, or the terminal whose loss has ended the run, must not end this too.
 end_run() {
   begin_uninterrupted
+  if [ "$IS_MOVING" = yes ]; then undo_move; fi
   remove_temporary_files
   if [ "$IS_CHANGING" = yes ]; then
     say "The setup is not finished. Run the same command again, which also shows any new passwords." >&2

@@ -7,14 +7,14 @@ import { usersImage } from "../auth/users/store.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
-import { readCarried } from "../mosquitto/carry_over.ts";
+import { type ImportedState, readCarried } from "../mosquitto/carry_over.ts";
 import { Installation } from "../mosquitto/installation.ts";
 import { keyName } from "../config/yaml/mosquitto_format.ts";
 import { KEYS } from "../mosquitto/keys.ts";
 import { linesOf, MosquittoImport, readText } from "../mosquitto/move.ts";
 import { storeCarried } from "../mosquitto/store_state.ts";
 import { DATABASE_NAME, translate } from "../mosquitto/translate.ts";
-import { systemClock } from "../platform/time/clock.ts";
+import { type Nanoseconds, systemClock } from "../platform/time/clock.ts";
 import { inheritOwner, makeOwnedFolder, ownerWarning } from "../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
@@ -84,18 +84,7 @@ export async function fromMosquitto(
         `the files are written, without ${users}retained messages and sessions, and need the fixes listed above`,
       );
     }
-    if (carried !== undefined || move.users.size > 0) {
-      const { configuration, credentials } = checked;
-      const target = new DatabaseImport(draft, { revision: REVISION, now });
-      if (carried !== undefined) {
-        await storeCarried(carried, target, configuration, credentials, move.users, now);
-      }
-      if (move.users.size > 0) {
-        const channels = [usersImage([...move.users.values()], now)];
-        await target.write({ channels, sessions: [], groups: [] });
-      }
-      await target.finish();
-    } else draft.withdraw();
+    await fillDatabase(draft, carried, move, checked, now);
   } catch (error) {
     if (isWriting) paths.forEach(removeIfThere);
     return refuse(`nothing was written to ${move.directory}: ${errorText(error)}`);
@@ -127,6 +116,26 @@ export async function fromMosquitto(
   return 0;
 }
 
+/** Makes no database if there is nothing to store. */
+export async function fillDatabase(
+  draft: DatabaseDraft,
+  carried: ImportedState | undefined,
+  { users }: MosquittoImport,
+  { configuration, credentials }: CheckedConfiguration,
+  now: Nanoseconds,
+): Promise<void> {
+  if (carried === undefined && users.size === 0) return draft.withdraw();
+  const target = new DatabaseImport(draft, { revision: REVISION, now });
+  if (carried !== undefined) {
+    await storeCarried(carried, target, configuration, credentials, users, now);
+  }
+  if (users.size > 0) {
+    const channels = [usersImage([...users.values()], now)];
+    await target.write({ channels, sessions: [], groups: [] });
+  }
+  await target.finish();
+}
+
 /** A run that was cut off may have written all of `text`, its beginning or nothing. */
 function isUnedited(path: string, text: string): boolean {
   if (!existsSync(path)) return true;
@@ -143,7 +152,7 @@ function writeNew(path: string, text: string): void {
   written.syncSync();
 }
 
-function sourceFault(path: string): string | undefined {
+export function sourceFault(path: string): string | undefined {
   let keys: string[];
   try {
     keys = linesOf(readText(path), path).map(({ key }) => keyName(key));

@@ -95,8 +95,11 @@ export class Installation {
    */
   readonly plugins: { readonly options: Section; readonly owner: Section | undefined }[] = [];
 
-  /** Throws if the main file cannot be read. */
-  constructor(private readonly move: MosquittoImport) {
+  /**
+   * Throws if the main file cannot be read.
+   * @param listensEverywhere true if the running mosquitto was seen on port 1883 of all interfaces
+   */
+  constructor(private readonly move: MosquittoImport, listensEverywhere = false) {
     const top = { file: move.source, line: 1, key: "the default listener", value: "" };
     this.broker = new Section(top, move);
     this.defaultListener = new Section(top, move);
@@ -105,7 +108,7 @@ export class Installation {
     const { lines } = this.defaultListener;
     const opens = lines.find(({ key }) => OPENS_DEFAULT.test(key));
     this.anonymousByDefault = !opens && this.listeners.length === 0;
-    this.localOnly = this.listeners.length === 0 &&
+    this.localOnly = this.listeners.length === 0 && !(opens && listensEverywhere) &&
       !lines.some(({ key }) => key === "port" || key === "bind_address");
     if (opens && this.localOnly) {
       move.note(

@@ -62,6 +62,11 @@ export class MosquittoImport {
       .flatMap((ofFile) => ofFile.sort(([, a], [, b]) => a.line - b.line).map(([text]) => text));
   }
 
+  /** The line that one of `notes` is about. */
+  lineOf(note: string): Remark {
+    return this.#notes.get(note)!;
+  }
+
   /** Returns the path that the file will have. Nothing is written to disk yet. */
   write(name: string, text: string): string {
     const path = join(this.directory, name);

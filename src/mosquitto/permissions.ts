@@ -11,12 +11,22 @@ import type { MosquittoImport } from "./move.ts";
 import type { AccessPlugin, PluginPermissions } from "./plugins/plugin.ts";
 import { AclRoles } from "./roles.ts";
 
+const ALERTS = "$SYS/alerts/#";
+
+interface TopicRule {
+  readonly topic?: string;
+  readonly allow?: readonly string[];
+  readonly deny?: readonly string[];
+}
+
 export class TranslatedAcl {
   /** False if mosquitto restricted no client. acl.yaml is then written, but not enabled. */
   restricted = false;
   readonly document: object;
   /** True if a client may subscribe to a filter of which it may read only a part. */
   readonly narrows: boolean;
+  /** True if `hideAlerts` has changed a role. */
+  hasHiddenAlerts = false;
   readonly #roles = new AclRoles();
   readonly #ofPlugins = new Map<AccessPlugin | undefined, PluginPermissions>();
 
@@ -68,6 +78,26 @@ export class TranslatedAcl {
       roles: this.#roles.all,
       ...alike.size === 1 ? first : { listeners: all },
     };
+  }
+
+  /**
+   * Alerts reveal readings, topics and client ids, which a rule for mosquitto's `$SYS/#` did not. So
+   * only a role that reads every topic keeps them. A denial would get a client's `$SYS/#` refused
+   * unless filters are narrowed.
+   */
+  hideAlerts(): void {
+    if (!this.narrows) return;
+    const roles = this.#roles.all as Map<string, readonly TopicRule[]>;
+    const hasDenials = [...roles.values()].flat().some(({ deny }) => deny?.includes("read"));
+    for (const [name, rules] of roles) {
+      const read = rules.flatMap(({ topic, allow }) =>
+        topic && allow?.includes("read") ? topic : []
+      );
+      if (read.includes("#") && (name === "everything" || !hasDenials)) continue;
+      if (!read.some((filter) => intersects(filter, ALERTS))) continue;
+      roles.set(name, [...rules, { topic: ALERTS, deny: ["read"] }]);
+      this.hasHiddenAlerts = true;
+    }
   }
 
   #assign(listener: MosquittoListener) {

@@ -49,12 +49,25 @@ export function translate(
   carried: ImportedState | undefined,
   move: MosquittoImport,
 ): string {
-  const { broker } = installation;
   const listeners = new Listeners(installation, move).all;
+  const { text } = translation(installation, listeners, carried, move);
+  return move.write("saguin.yaml", text.replace(/^ {2}limits:$/m, `${COMMENTED_PAGE}$&`));
+}
+
+/** Collects acl.yaml and the other named files in `move`, and returns the text of saguin.yaml. */
+export function translation(
+  installation: Installation,
+  listeners: readonly MosquittoListener[],
+  carried: ImportedState | undefined,
+  move: MosquittoImport,
+  { database = join(move.directory, DATABASE_NAME), hidesAlerts = false } = {},
+): { text: string; permissions: TranslatedAcl } {
+  const { broker } = installation;
   const sysInterval = broker.number("sys_interval") === 0
     ? undefined
     : broker.bound("sys_interval") ?? 10;
   const permissions = new TranslatedAcl(listeners, broker, move, sysInterval !== undefined);
+  if (hidesAlerts) permissions.hideAlerts();
   const aclFile = move.write(
     "acl.yaml",
     yamlText(permissions.document, [
@@ -97,25 +110,23 @@ export function translate(
         default: "disk",
         default_retention_period: "7d",
         default_retention_bytes: "1GiB",
-        providers: { disk: { type: "sqlite", file_path: join(move.directory, DATABASE_NAME) } },
+        providers: { disk: { type: "sqlite", file_path: database } },
       },
     },
     bridges: bridges.size > 0 ? bridges : undefined,
   };
-  return move.write(
-    "saguin.yaml",
-    yamlText(document, [
-      `Made from ${visible(move.source)}.`,
-      "Messages, topics, client ids and sessions have limits here, also where mosquitto had none.",
-      "The retention is that of channels, when you add some; retained messages stay.",
-      ...mayWait
-        ? [
-          `qos0_commit_interval spares an SD card; a crash loses up to ${RETAINED_WAIT_SECONDS} s of retained QoS 0 messages.`,
-        ]
-        : [],
-      ...move.notes,
-    ]).replace(/^ {2}limits:$/m, `${COMMENTED_PAGE}$&`),
-  );
+  const text = yamlText(document, [
+    `Made from ${visible(move.source)}.`,
+    "Messages, topics, client ids and sessions have limits here, also where mosquitto had none.",
+    "The retention is that of channels, when you add some; retained messages stay.",
+    ...mayWait
+      ? [
+        `qos0_commit_interval spares an SD card; a crash loses up to ${RETAINED_WAIT_SECONDS} s of retained QoS 0 messages.`,
+      ]
+      : [],
+    ...move.notes,
+  ]);
+  return { text, permissions };
 }
 
 /** A listener that is added later inherits this file. Without it, that one would admit everybody. */
@@ -200,10 +211,11 @@ function keepAlive(broker: Section): number | undefined {
 
 function connections(broker: Section, listeners: readonly MosquittoListener[]): number | undefined {
   let sum = 0;
-  for (const { section } of listeners) {
+  const sections = new Set(listeners.map(({ section }) => section));
+  for (const section of sections) {
     const own = section.bound("max_connections");
     sum += own ?? Infinity;
-    if (own === undefined || listeners.length === 1) continue;
+    if (own === undefined || sections.size === 1) continue;
     section.note(
       "max_connections",
       "is one figure for all listeners here; see limits.max_connections",

@@ -58,6 +58,13 @@ export const checkSite: ServiceWork = async (configuration, on, flags) => {
   return await main([`--check-config=${configuration.file}`, "--strict", ...flags], on) === 0;
 };
 
+/** Like `checkSite`, while another broker still has the ports. */
+export const checkFiles: ServiceWork = async (configuration, on, flags) => {
+  const unwritable = unwritableFolders(configuration);
+  if (unwritable.length > 0) throw new Error(unwritable.join("\n"));
+  return await main([`--check-config=${configuration.file}`, ...flags], on) === 0;
+};
+
 /** Once the broker is healthy, prints a line `listener PROTOCOL tls|plain PORT HOST` for each port. */
 export const awaitHealth: ServiceWork = async (configuration, on) => {
   const end = performance.now() + HEALTH_ROUND_MS;

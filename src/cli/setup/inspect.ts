@@ -47,6 +47,7 @@ export async function inspectStep(
     unedited: siteText(choices) === new TextDecoder().decode(bytes),
     backup_dir: choices.backupDir,
     backup_files: choices.backupFiles,
+    tls: choices.tls,
     remote_page: choices.remotePage,
     phone: choices.phone && shownWebhookUrl(choices.phone),
     ntfy_topic: ntfyTopicOf(choices.phone) ?? "",

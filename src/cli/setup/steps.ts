@@ -6,9 +6,10 @@
 import { visible } from "../../platform/text/visible.ts";
 import type { Dependencies } from "../main.ts";
 import { inspectFromStep, restoreFromStep } from "./from/steps.ts";
-import { awaitHealth, checkSite, inService } from "./in_service.ts";
+import { awaitHealth, checkFiles, checkSite, inService } from "./in_service.ts";
 import { inspectStep } from "./inspect.ts";
 import { loginsStep } from "./logins.ts";
+import { mosquittoStep } from "./mosquitto/step.ts";
 import { siteStep } from "./site.ts";
 import { backUpForUpgrade } from "./upgrade_backup.ts";
 
@@ -23,10 +24,12 @@ const STEPS: Readonly<Record<string, SetupStep>> = {
   site: siteStep,
   logins: loginsStep,
   check: inService(checkSite),
+  "check-files": inService(checkFiles),
   health: inService(awaitHealth),
   backup: inService(backUpForUpgrade),
   "from-inspect": inspectFromStep,
   "from-restore": restoreFromStep,
+  mosquitto: mosquittoStep,
 };
 
 export async function setupStep(

@@ -39,3 +39,18 @@ export async function reboot(machine: Machine): Promise<void> {
   await machine.run(`for pid in /run/units/*.pid; do systemctl stop "$(basename "$pid" .pid)"; done
     systemctl default`);
 }
+
+export const FROM_MOSQUITTO = ["--from", "/etc/mosquitto"];
+
+/** Returns the names of the brokers that run, and of those that are enabled. */
+export async function brokers(machine: Machine) {
+  const names = async (verb: string) =>
+    (await machine.run(
+      `for name in mosquitto saguin; do if systemctl ${verb} $name >/dev/null; then echo $name; fi; done`,
+    )).trim();
+  return { running: await names("is-active"), enabled: await names("is-enabled") };
+}
+
+export function only(name: "mosquitto" | "saguin") {
+  return { running: name, enabled: name };
+}

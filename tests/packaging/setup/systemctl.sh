@@ -52,11 +52,12 @@ start() {
   umask 027
   # shellcheck disable=SC2046,SC2086 # The tests' units have no quotes.
   set -- setpriv --reuid "$user" --regid "$user" --init-groups \
+    $(values AmbientCapabilities | sed 's/CAP_\(.*\)/--inh-caps +\L\1 --ambient-caps +\1/') \
     env -i --default-signal PATH="$PATH" CACHE_DIRECTORY=/var/cache/saguin $(values Environment) ${command#-}
   if [ "$(value Type)" = oneshot ]; then
     "$@" </dev/null >"${output#file:}" 2>&1 9>&- || [ "$command" != "${command#-}" ]
   else
-    setsid "$@" </dev/null >>"$state.log" 2>&1 9>&- &
+    setsid "$@" </dev/null >>"$state.log" 2>&1 7>&- 8>&- 9>&- &
     echo $! >"$state.pid"
     # Such a service is ready once it listens.
     while [ "$(value Type)" = notify ] && ! ss -Hlp | grep -q "pid=$!,"; do

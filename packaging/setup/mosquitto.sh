@@ -1,0 +1,100 @@
+# shellcheck shell=sh
+# Finds out how mosquitto runs on this machine, and which units go with it.
+
+# Sets MOSQUITTO_IS_SERVICE, MOSQUITTO_PID, MOSQUITTO_RUNS, MOSQUITTO_IS_EVERYWHERE and BUSY_PORTS, or refuses.
+find_mosquitto() {
+  MOSQUITTO_IS_SERVICE=no MOSQUITTO_PID=0 MOSQUITTO_RUNS=no MOSQUITTO_IS_EVERYWHERE=no
+  mosquitto_main=$(unit_pid mosquitto.service)
+  refuse_other_mosquitto "$mosquitto_main"
+  if [ -n "$(systemctl show -p FragmentPath --value mosquitto.service)" ]; then
+    if [ "$mosquitto_main" != 0 ]; then
+      mosquitto_file=$(file_of_process "$mosquitto_main")
+    else
+      mosquitto_file=$(systemctl cat mosquitto.service 2>/dev/null | grep '^ExecStart=' | tail -n 1 | tr ' ' '\n' | file_among_words)
+      [ -f "$mosquitto_file" ] || mosquitto_file=$MOSQUITTO_FILE
+    fi
+    if is_same_file "$mosquitto_file" "$MOSQUITTO_FILE"; then
+      MOSQUITTO_IS_SERVICE=yes MOSQUITTO_PID=$mosquitto_main
+    elif [ "$mosquitto_main" != 0 ] || systemctl is-enabled mosquitto.service >/dev/null; then
+      say "mosquitto.service does not use $MOSQUITTO_FILE${mosquitto_file:+ but $mosquitto_file}, so it stays as it is, and may take a port at boot." \
+        >>"$WORK/concerns"
+    fi
+  fi
+  if [ "$MOSQUITTO_PID" != 0 ]; then MOSQUITTO_RUNS=yes; fi
+  # Versions differ in where they listen without a listener line. This is 0.0.0.0:1883.
+  if sockets_of "$MOSQUITTO_PID" | grep -qx 00000000:075B; then MOSQUITTO_IS_EVERYWHERE=yes; fi
+  BUSY_PORTS=$(listening_sockets | cut -d ' ' -f 1 | as_ports |
+    grep -vxF "$(ports_of "$MOSQUITTO_PID" && ports_of "$(service_pid)")" | xargs)
+}
+
+# refuse_other_mosquitto SERVICE-PID. The ports of a container need not show here, but its processes do.
+refuse_other_mosquitto() {
+  # shellcheck disable=SC2013 # These are numbers.
+  for mosquitto_other in $(grep -lsx mosquitto /proc/[0-9]*/comm | cut -d / -f 3); do
+    [ "$mosquitto_other" != "$1" ] || continue
+    is_same_file "/proc/$mosquitto_other/root$(file_of_process "$mosquitto_other")" "$MOSQUITTO_FILE" || continue
+    die "mosquitto (process $mosquitto_other) runs outside mosquitto.service, so nothing was changed." \
+      "Stop it, which saves its data, and run the same command again."
+  done
+}
+
+unit_pid() { systemctl show -p MainPID --value "$1"; }
+
+is_same_file() { [ -f "$1" ] && [ "$(stat -Lc %d:%i "$1")" = "$(stat -Lc %d:%i "$2")" ]; }
+
+file_among_words() { sed -n '/^\(-c\|--config-file\)$/{n;p;q;}'; }
+
+# Prints the configuration file that a mosquitto was started with, or nothing.
+file_of_process() (
+  file=$(tr '\0' '\n' 2>/dev/null <"/proc/$1/cmdline" | file_among_words)
+  case $file in '' | /*) say "$file" ;; *) say "$(readlink "/proc/$1/cwd")/$file" ;; esac
+)
+
+# Prints lines of ADDRESS:PORT INODE, with the first two in the kernel's hexadecimal.
+listening_sockets() { cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" { print $2, $10 }'; }
+
+sockets_of() {
+  [ "$1" != 0 ] || return 0
+  {
+    find "/proc/$1/fd" -lname 'socket:*' -printf '%l\n' 2>/dev/null
+    listening_sockets
+  } | awk 'NF == 1 { own[$1] } ("socket:[" $2 "]") in own { print $1 }'
+}
+
+as_ports() { while IFS=: read -r _ mosquitto_port; do say $((0x$mosquitto_port)); done; }
+
+ports_of() { sockets_of "$1" | as_ports; }
+
+# Prints the unit if it is active, and then the active ones that systemd stops with it.
+running_with() (
+  waiting=$1 seen=' '
+  while [ -n "$waiting" ]; do
+    # shellcheck disable=SC2086 # The names of units have no spaces.
+    set -- $waiting
+    unit=$1
+    shift
+    waiting=$*
+    case $seen in *" $unit "*) continue ;; esac
+    seen="$seen$unit "
+    systemctl --quiet is-active "$unit" || continue
+    say "$unit"
+    for property in RequiredBy BoundBy RequisiteOf ConsistsOf; do
+      others=$(systemctl show -p $property --value "$unit")
+      waiting="$waiting${others:+ $others}"
+    done
+  done
+)
+
+# Starts the units that standard input names.
+start_units() {
+  while read -r mosquitto_unit; do
+    systemctl start "$mosquitto_unit" </dev/null || warn "$mosquitto_unit does not start; see journalctl -u $mosquitto_unit"
+  done
+}
+
+# A unit that requires mosquitto would start a disabled one, and fail with a masked one. A condition that
+# does not hold is no failure.
+mosquitto_drop_in() {
+  say "# saguin-setup wrote this file. mosquitto does not start while saguin.service is enabled." "[Unit]" \
+    "ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/saguin.service" "After=saguin.service"
+}
