@@ -116,6 +116,27 @@ Deno.test("D8.50 clean sessions, the bridges of every saguin, max_bytes and a ta
   await meter.expectPuback(1, 0x83);
 });
 
+Deno.test("D8.51 a disk that takes only small test writes is not repaired, and later ones are small", async () => {
+  await using house = await open();
+  using meter = (await durable(house, "meter")).client;
+  fillDisk(house);
+  let room = 100_000;
+  const written: number[] = [];
+  house.providers.get("store").probe = (bytes) => {
+    if (bytes > room) return Promise.reject(new DiskFull("no room left on the disk"));
+    written.push(bytes);
+    return Promise.resolve();
+  };
+  await meter.publish({ ...READING, payload: "x".repeat(200_000) });
+  await nothingMore(meter);
+  await seconds(house, 8);
+  await nothingMore(meter);
+  room = Infinity;
+  await repair(house);
+  await closedBare(meter);
+  assert.deepEqual(written.map((bytes) => bytes >= 200_000 || bytes), [true, 1, 1, 1, 1, 1]);
+});
+
 Deno.test("without the line, or with wait_for_storage: false, a durable session gets the code", async () => {
   for (const options of [{ defaults: undefined }, { mqtt: "wait_for_storage: false" }]) {
     await using house = await open(options);
