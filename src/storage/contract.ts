@@ -27,7 +27,7 @@ import type { AnyStore, StoredChannelSummary } from "./opening/unconfigured.ts";
 export * from "./contract/append.ts";
 export type * from "./contract/commit_note.ts";
 export * from "./contract/failures.ts";
-export type * from "./contract/latest.ts";
+export * from "./contract/latest.ts";
 export * from "./contract/publish.ts";
 export type * from "./contract/queue.ts";
 export * from "./contract/record_store.ts";

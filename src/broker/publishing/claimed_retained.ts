@@ -6,16 +6,16 @@
 import { Serial } from "../../platform/async/serial.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { counted } from "../../platform/text/counted.ts";
-import { type Provider, RETAINED, StorageFailure } from "../../storage/contract.ts";
+import {
+  type Provider,
+  RETAINED,
+  StorageFailure,
+  type ValueStamp,
+} from "../../storage/contract.ts";
 import { CLAIMED_RETAINED } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { retainedText, storeRows } from "../../storage/notes/rows.ts";
-import {
-  type BorrowedMessage,
-  type Offset,
-  recordSize,
-  type StoredRecord,
-} from "../../storage/record.ts";
+import { type BorrowedMessage, type Offset, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import type { Copies } from "./copies.ts";
@@ -152,7 +152,7 @@ export class ClaimedRetained {
     const search = (keepsCopied: boolean) =>
       settleClaims(context, routes, store, published, (channel, found, isCopied) => {
         // A channel with a narrower filter may have taken the topic from another.
-        for (const claim of this.#claims.values()) claim.forget(found.message.topic);
+        for (const claim of this.#claims.values()) claim.forget(found.topic);
         if (isCopied && !keepsCopied) return false;
         this.#keep(channel, found, isCopied);
         return true;
@@ -173,11 +173,7 @@ export class ClaimedRetained {
     }
   }
 
-  #keep(
-    channel: Destination,
-    { offset, message: { topic } }: StoredRecord,
-    isCopied: boolean,
-  ): void {
+  #keep(channel: Destination, { offset, topic }: ValueStamp, isCopied: boolean): void {
     const claim = this.#claims.getOrInsertComputed(channel, () => new RetainedClaim());
     claim.offsets.set(topic, offset);
     if (!isCopied) claim.lost.add(topic);

@@ -9,11 +9,12 @@ import {
   type LatestStore,
   type PublishRow,
   StorageFailure,
+  type ValueStamp,
 } from "../../storage/contract.ts";
-import { type Message, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
-import { isExpired, publishedHeaders } from "../session/delivery.ts";
+import { publishedHeaders, remainingExpiry } from "../session/delivery.ts";
 import type { Routes } from "../routes.ts";
 import type { Destination, LatestDestination } from "../destination.ts";
 
@@ -22,7 +23,14 @@ const PAGE = 4_096;
 const MOVED_AT_ONCE = 256;
 
 /** Returns true if a claimed message stays in the retained store for now. */
-type KeepsClaimed = (channel: Destination, found: StoredRecord, isCopied: boolean) => boolean;
+type KeepsClaimed = (channel: Destination, found: ValueStamp, isCopied: boolean) => boolean;
+
+interface ClaimSearch {
+  readonly context: Context;
+  readonly retained: LatestStore;
+  readonly published: ReadonlySet<string>;
+  readonly keeps: KeepsClaimed | undefined;
+}
 
 interface ClaimCounts {
   moved: number;
@@ -47,8 +55,18 @@ export async function settleClaims(
   published: ReadonlySet<string>,
   keeps?: KeepsClaimed,
 ): Promise<void> {
+  const search = { context, retained, published, keeps };
   const taken = new Map<Destination, ClaimCounts>();
-  if (retained.size() > 0) await takeOver(context, routes, retained, published, taken, keeps);
+  const scan = retained.topics([]);
+  for (let topics; retained.size() > 0 && (topics = await scan.next(PAGE)).length > 0;) {
+    for (const [channel, claimed] of Map.groupBy(topics, (topic) => routes.holder(topic))) {
+      if (channel === undefined) continue;
+      const counts = taken.getOrInsert(channel, { moved: 0, dropped: 0, past: 0 });
+      await take(search, channel, claimed, counts).catch(async (error) => {
+        throw await explained(error, routes, retained, channel);
+      });
+    }
+  }
   for (const [channel, { moved, dropped, past }] of taken) {
     if (channel.kind === "latest" && moved + dropped > 0) {
       const fields = { channel: channel.name, moved, dropped };
@@ -91,92 +109,53 @@ export function logDropped(
   }
 }
 
-async function takeOver(
-  context: Context,
-  routes: Routes,
-  retained: LatestStore,
-  published: ReadonlySet<string>,
-  taken: Map<Destination, ClaimCounts>,
-  keeps: KeepsClaimed | undefined,
-): Promise<void> {
-  const scan = retained.topics([]);
-  for (;;) {
-    const topics = await scan.next(PAGE);
-    if (topics.length === 0) return;
-    const claimed = Map.groupBy(
-      topics.filter((topic) => routes.holder(topic) !== undefined),
-      (topic) => routes.holder(topic)!,
-    );
-    for (const [channel, of] of claimed) {
-      const so = taken.get(channel) ?? { moved: 0, dropped: 0, past: 0 };
-      taken.set(channel, so);
-      for (let at = 0; at < of.length; at += MOVED_AT_ONCE) {
-        const some = of.slice(at, at + MOVED_AT_ONCE);
-        await take(context, retained, channel, some, published, so, keeps).catch(async (error) => {
-          throw await explained(error, routes, retained, channel);
-        });
-      }
-    }
-  }
-}
-
 /**
  * A `latest` channel gets a copy of each message first, so that a crash loses nothing. A message is
- * not copied if it has expired or the channel has a newer one.
+ * not copied if it has expired or the channel has a newer one. Only those that are copied are read,
+ * because every start within a wait judges all the others again.
  */
 async function take(
-  context: Context,
-  retained: LatestStore,
+  { context, retained, published, keeps }: ClaimSearch,
   channel: Destination,
   topics: readonly string[],
-  published: ReadonlySet<string>,
-  taken: ClaimCounts,
-  keeps: KeepsClaimed | undefined,
+  counts: ClaimCounts,
 ): Promise<void> {
+  const isLatest = channel.kind === "latest";
+  const stamps = await retained.stamps(topics);
+  const held = isLatest ? await channel.store.stamps(topics) : [];
+  const now = context.clock.wall();
+  const isLive = (found: ValueStamp) =>
+    !published.has(found.topic) && remainingExpiry(found, now) !== 0;
   // The broker's own states change without a client's publish, so they must not come back.
-  const mayStay = (message: Message) =>
-    keeps !== undefined && !published.has(message.topic) && !isSystem(message.topic) &&
-    !isExpired(message, context.clock.wall());
-  const all: StoredRecord[] = [];
-  const tooOld = new Set<StoredRecord>();
-  let moving: StoredRecord[] = [];
-  for (const topic of topics) {
-    let found = await retained.get(topic);
-    if (found === undefined) continue;
-    // A batch of pictures need not be in memory if none of them moves.
-    if (channel.kind !== "latest") {
-      found = { ...found, message: { ...found.message, payload: new Uint8Array() } };
+  const mayStay = (found: ValueStamp) => keeps && isLive(found) && !isSystem(found.topic);
+  for (let first = 0; first < topics.length; first += MOVED_AT_ONCE) {
+    const some = stamps.slice(first, first + MOVED_AT_ONCE);
+    const tooOld = new Set<ValueStamp>();
+    const moving = new Map<ValueStamp, Message>();
+    for (const [at, found] of isLatest ? some.entries() : []) {
+      if (!found || found.timestamp <= (held[first + at]?.timestamp ?? -1n)) continue;
+      if (mayStay(found) && isLatest && channel.isPast(found)) tooOld.add(found);
+      else {
+        const message = (await retained.get(found.topic))?.message;
+        if (message !== undefined) moving.set(found, asRecord(context, message));
+      }
     }
-    all.push(found);
-    if (channel.kind !== "latest" || !await isNews(context, channel, found.message)) continue;
-    if (mayStay(found.message) && channel.isPast(found.message)) tooOld.add(found);
-    else moving.push(found);
+    // No await may stand between this check and the write, or a newer publish could be overwritten.
+    for (const found of moving.keys()) if (!isLive(found)) moving.delete(found);
+    if (isLatest && moving.size > 0) {
+      await store(channel, [...moving.values()]);
+      counts.past += [...moving.keys()].filter((found) => channel.isPast(found)).length;
+    }
+    const gone = some.filter((found) => found !== undefined)
+      .filter((found) =>
+        !(mayStay(found) && keeps!(channel, found, isLatest && !tooOld.has(found)))
+      );
+    if (gone.length > 0) {
+      await retained.removeMany(gone.map(({ topic, offset }) => ({ topic, offset })));
+    }
+    counts.moved += moving.size;
+    counts.dropped += gone.filter((found) => !moving.has(found)).length;
   }
-  // No await may stand between this check and the write, or a newer publish could be overwritten.
-  moving = moving.filter(({ message }) => !published.has(message.topic));
-  if (channel.kind === "latest" && moving.length > 0) {
-    await store(channel, moving.map(({ message }) => asRecord(context, message)));
-    taken.past += moving.filter(({ message }) => channel.isPast(message)).length;
-  }
-  const gone = all.filter((found) =>
-    !mayStay(found.message) ||
-    !keeps!(channel, found, channel.kind === "latest" && !tooOld.has(found))
-  );
-  if (gone.length > 0) {
-    await retained.removeMany(gone.map(({ offset, message: { topic } }) => ({ topic, offset })));
-  }
-  taken.moved += moving.length;
-  taken.dropped += new Set(gone).difference(new Set(moving)).size;
-}
-
-async function isNews(
-  { clock }: Context,
-  channel: LatestDestination,
-  message: Message,
-): Promise<boolean> {
-  if (isExpired(message, clock.wall())) return false;
-  const held = await channel.store.get(message.topic);
-  return held === undefined || held.message.timestamp < message.timestamp;
 }
 
 function asRecord({ ids }: Context, message: Message): Message {

@@ -24,8 +24,10 @@ export const EXPIRES_HEADER = "saguin-expires";
 
 const NANOSECONDS_PER_SECOND = 1_000n * NANOSECONDS_PER_MS;
 
+type Dated = Pick<BorrowedMessage, "timestamp" | "properties">;
+
 /** Returns seconds: 0 if the interval has run out, and undefined if the message has none. */
-export function remainingExpiry(message: BorrowedMessage, now: Nanoseconds): number | undefined {
+export function remainingExpiry(message: Dated, now: Nanoseconds): number | undefined {
   const interval = message.properties.messageExpiry;
   if (interval === undefined) return undefined;
   if (message.timestamp === 0n) return interval;

@@ -26,6 +26,17 @@ export interface TopicScan {
   next(max: number): Promise<readonly string[]>;
 }
 
+/** What a value can be judged by without its content. Of its properties, only the expiry is sure to be there. */
+export interface ValueStamp extends Pick<Message, "topic" | "timestamp" | "properties"> {
+  readonly offset: Offset;
+  readonly payloadBytes: number;
+}
+
+export function stampOf({ offset, message }: StoredRecord): ValueStamp {
+  const { topic, timestamp, properties, payload } = message;
+  return { topic, timestamp, properties, offset, payloadBytes: payload.length };
+}
+
 /** Returns true if a value stays although its timestamp is old enough for its removal. */
 export type Spares = (offset: Offset, timestamp: Nanoseconds, topic: string) => boolean;
 
@@ -52,6 +63,11 @@ export interface LatestStore extends RecordStore {
    * If the value was deleted, the result may be a deletion marker: a record with an empty payload.
    */
   get(topic: string): Promise<StoredRecord | undefined>;
+  /**
+   * Looks up to a few thousand topics up at once, and keeps their order. It finds deletion markers as
+   * `get` does, but tests no checksum.
+   */
+  stamps(topics: readonly string[]): Promise<(ValueStamp | undefined)[]>;
   /**
    * Replaces only the payload of an existing value, in the batch of the positions that are saved at
    * the priority `answering`. The value must have no id and no headers, like a note. Only databases

@@ -19,6 +19,16 @@ export function rangesOf(filter: string): readonly TopicRange[] {
   return filter[wildcard] === "#" ? [[stem, after(stem)], below] : [below];
 }
 
+/**
+ * Returns where a search for the topics outside `filters` continues after `topic`. If a filter takes
+ * the whole branch that `topic` lies in, that is the branch's end.
+ */
+export function pastBranch(topic: string, filters: readonly string[]): string {
+  const stem = filters.find((each) => each.endsWith("/#") && topic.startsWith(each.slice(0, -1)));
+  const last = stem?.slice(0, -1).concat("\u{10ffff}");
+  return last === undefined || topic.startsWith(last) ? topic : last;
+}
+
 const ORDERED_OTHERWISE = /[\ud800-\uffff]/;
 
 /**

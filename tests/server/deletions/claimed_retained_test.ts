@@ -1,5 +1,6 @@
 /** The retained messages whose topics a channel claims are kept for a day, and nobody gets them. */
 import assert from "node:assert/strict";
+import { ReadPool } from "../../../src/storage/database/requests/read_pool.ts";
 import {
   left,
   nothingMore,
@@ -102,6 +103,43 @@ overBoth("a restart continues the day, and a wider filter begins it again", SITE
   await expectValues(house, "state/a");
   await restartWith(house, NONE);
   await expectValues(house, "log/a", "wider/a");
+});
+
+Deno.test("a restart within the day needs no read for each kept message", async () => {
+  await using server = await InProcessServer.start({ defaults: 2027 });
+  const fill = async (level: string) => {
+    await server.publish(...Array.from({ length: 300 }, (_, n) => [`${level}/${n}`, "1", RETAIN]));
+  };
+  await fill("state/aged");
+  await server.restart(8 * DAY);
+  for (const level of ["log", "jobs", "state"]) await fill(level);
+  await server.reload({ channels: CHANNELS });
+  const { read } = ReadPool.prototype;
+  using _ = { [Symbol.dispose]: () => ReadPool.prototype.read = read };
+  let reads = 0;
+  ReadPool.prototype.read = function (...request) {
+    reads++;
+    return read.apply(this, request);
+  };
+  await server.restart();
+  assert.ok(reads > 0 && reads < 100, `${reads} reads`);
+  assert.deepEqual(
+    waiting(server),
+    ["jobs", "log", "state"].map((name) => `300 topics that channel ${name}`),
+  );
+  const { store } = server.broker.routes.channel("state");
+  assert.deepEqual([store.size(), store.next()], [300, 301]);
+});
+
+overBoth("a claimed message that has expired is neither kept nor copied", SITE, async (house) => {
+  using client = await house.client();
+  const properties = { messageExpiry: 60 };
+  for (const topic of ["log/a", "state/a"]) {
+    await published(client, topic, "1", { ...RETAIN, properties });
+  }
+  house.change({ channels: CHANNELS });
+  await house.restart(HOUR);
+  assert.deepEqual([waiting(house), house.broker.routes.channel("state").store.next()], [[], 1]);
 });
 
 overBoth("messages move into a latest channel without room to keep them twice", {

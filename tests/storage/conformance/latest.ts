@@ -63,6 +63,59 @@ export function latestScript(subject: Subject): void {
     }
   });
 
+  Deno.test(`${name}: a listing skips a filter's branch, but none of its neighbours`, async () => {
+    await using opened = await subject.open();
+    const store = opened.provider.latest("state");
+    const topics = [
+      "a.",
+      "a/",
+      "a/b",
+      "a/c",
+      "a/\u{10ffff}a",
+      "a/\u{10ffff}b",
+      "a0",
+      "b/a",
+      "b/b/c",
+    ];
+    for (const topic of topics) await submit(opened.provider, [set(store, message(topic, "1"))]);
+    const scan = store.topics(["a/#", "b/+"]);
+    const listed = [];
+    for (let page; (page = await scan.next(1)).length > 0;) listed.push(...page);
+    assert.deepEqual(listed.sort(), ["a.", "a0", "b/b/c"]);
+  });
+
+  Deno.test(`${name}: stamps tell the offset, time, size and expiry of each topic's value`, async () => {
+    await using opened = await subject.open();
+    const store = opened.provider.latest("state");
+    const timestamp = 1_700_000_000_000_000_001n;
+    const odd = '"ä\\ {,}/\u{1f600}';
+    for (
+      const [topic, payload, properties] of [
+        ["gone", "1", {}],
+        [odd, "äö", { messageExpiry: 0 }],
+        ["1", "123", { messageExpiry: 60, contentType: '"messageExpiry":7' }],
+        ["gone", "", {}],
+      ]
+    ) {
+      await submit(opened.provider, [
+        set(store, message(topic, payload, { timestamp, properties })),
+      ]);
+    }
+    const stamps = await store.stamps(["gone", "never", "1", odd]);
+    assert.deepEqual(
+      stamps.map((it) =>
+        it && [it.topic, it.offset, it.timestamp, it.payloadBytes, it.properties.messageExpiry]
+      ),
+      [
+        ["gone", 4, timestamp, 0, undefined],
+        undefined,
+        ["1", 3, timestamp, 3, 60],
+        [odd, 2, timestamp, 4, 0],
+      ],
+    );
+    assert.deepEqual(await store.stamps(["never"]), [undefined]);
+  });
+
   Deno.test(`${name}: topics are counted as values come and go, deletions included`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;

@@ -80,6 +80,14 @@ export function waitingValuesScript(subject: Subject): void {
     assert.equal(await values(opened.provider.latest(RETAINED), "#"), "b=2@2");
   });
 
+  Deno.test(`${name}: the stamp of a waiting value hides that of the stored one`, async () => {
+    await using opened = await subject.open();
+    const store = opened.provider.latest(RETAINED);
+    await submit(opened.provider, [retained(store, message("a", "old"))]);
+    store.deferred!.set(message("a", "newer"), assert.ifError);
+    assert.equal((await store.stamps(["a"]))[0]?.payloadBytes, 5);
+  });
+
   Deno.test(`${name}: too much to wait is committed, and a full store reports the loss`, async () => {
     await using opened = await subject.open(subject.bound);
     const store = opened.provider.latest(RETAINED);

@@ -4,7 +4,7 @@ import {
   isUndated,
   type Nanoseconds,
 } from "../../../platform/time/clock.ts";
-import type { LatestStore, Provider } from "../../../storage/contract.ts";
+import type { LatestStore, Provider, ValueStamp } from "../../../storage/contract.ts";
 import {
   type BorrowedMessage,
   type Message,
@@ -185,11 +185,10 @@ export class LatestChannel {
 
   // ------------------------------------------------------------------------------------ retention
 
-  isPast(message: Message): boolean {
+  isPast(message: Message | ValueStamp): boolean {
     const { retentionPeriodMs, deletionRetentionPeriodMs } = this.policy;
-    const periodMs = message.payload.byteLength === 0
-      ? deletionRetentionPeriodMs
-      : retentionPeriodMs;
+    const bytes = "payload" in message ? message.payload.byteLength : message.payloadBytes;
+    const periodMs = bytes === 0 ? deletionRetentionPeriodMs : retentionPeriodMs;
     if (periodMs === undefined || message.timestamp === 0n) return false;
     const now = this.context.clock.wall();
     return !isUndated(message.timestamp, now) &&

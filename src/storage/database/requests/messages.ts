@@ -233,6 +233,15 @@ export type Read =
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
   | {
+    /**
+     * The answer is one flat list as JSON, which costs far less than rows do. It has five items for each
+     * value: its place in `topics`, offset, timestamp as text, payload's length, and expiry or -1.
+     */
+    readonly op: "stamps";
+    readonly store: number;
+    readonly topics: readonly string[];
+  }
+  | {
     readonly op: "valueSets";
     readonly store: number;
     readonly filters: readonly ScanFilter[];

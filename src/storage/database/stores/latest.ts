@@ -1,7 +1,8 @@
 import { fromMilliseconds, type Nanoseconds } from "../../../platform/time/clock.ts";
 import type { LatestStore, Removed, Scan, ScanFilter, Spares, TopicScan } from "../../contract.ts";
+import { stampOf, type ValueStamp } from "../../contract/latest.ts";
 import type { TopicPrefixes } from "../../index/topic_prefixes.ts";
-import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
+import { EVERY_TOPIC, pastBranch, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
 import type {
@@ -18,6 +19,9 @@ import { DatabaseDeferredValues } from "./deferred_values.ts";
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
 const SCAN_BYTES = 1024 * 1024;
+
+const ITEMS_OF_STAMP = 5;
+const NO_EXPIRY = {};
 
 const VALUES_PER_REMOVAL = 500;
 
@@ -65,6 +69,25 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
 
   async get(topic: string): Promise<StoredRecord | undefined> {
     return this.deferred.get(topic) ?? await this.#stored(topic);
+  }
+
+  async stamps(topics: readonly string[]): Promise<(ValueStamp | undefined)[]> {
+    const stamps = topics.map((topic) => {
+      const waiting = this.deferred.get(topic);
+      return waiting && stampOf(waiting);
+    });
+    const read = { op: "stamps", store: this.state.index, topics } as const;
+    const items = JSON.parse(await this.deps.reads.read<string>(read));
+    for (let at = 0; at < items.length; at += ITEMS_OF_STAMP) {
+      stamps[items[at]] ??= {
+        topic: topics[items[at]],
+        offset: items[at + 1],
+        timestamp: BigInt(items[at + 2]),
+        payloadBytes: items[at + 3],
+        properties: items[at + 4] < 0 ? NO_EXPIRY : { messageExpiry: items[at + 4] },
+      };
+    }
+    return stamps;
   }
 
   async #areStored(topics: readonly string[]): Promise<boolean[]> {
@@ -171,7 +194,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
           after,
           max,
         });
-        after = answer.after;
+        after = answer.after && pastBranch(answer.after, outside);
         if (answer.topics.length > 0) return answer.topics;
       }
       return [];

@@ -8,6 +8,7 @@ import type {
   StorageFailure,
   TopicScan,
 } from "../../contract.ts";
+import { stampOf, type ValueStamp } from "../../contract/latest.ts";
 import { literalsOf } from "../../index/levels.ts";
 import { expiryOf, type RemovalCutoffs } from "../../index/value_summary.ts";
 import {
@@ -80,6 +81,11 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
 
   get(topic: string): Promise<StoredRecord | undefined> {
     return Promise.resolve(this.#values.get(topic));
+  }
+
+  stamps(topics: readonly string[]): Promise<(ValueStamp | undefined)[]> {
+    const found = topics.map((topic) => this.#values.get(topic));
+    return Promise.resolve(found.map((record) => record && stampOf(record)));
   }
 
   scan(filter: string, from: Offset, deletions: boolean): Scan {

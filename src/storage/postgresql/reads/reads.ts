@@ -34,7 +34,7 @@ import { ON_DISK } from "../bookkeeping/usage.ts";
 import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
 import { valueSets } from "./value_sets.ts";
-import { dueValues, matchingValues } from "./values.ts";
+import { dueValues, matchingValues, STAMPS } from "./values.ts";
 import { readDeletedTimes } from "../bookkeeping/deleted_times.ts";
 import { WHOLE_POSITIONS, wholePositionOf } from "../../database/columns/progress_column.ts";
 
@@ -163,6 +163,8 @@ export class PostgresqlReads {
         return packed(await select(SQL.value, read.topic));
       case "values":
         return matchingValues(runner, channel, read);
+      case "stamps":
+        return (await select(STAMPS, read.topics))[0][0];
       case "valueSets":
         return valueSets(runner, channel, read);
       case "dueValues": {

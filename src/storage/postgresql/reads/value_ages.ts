@@ -5,12 +5,13 @@ import { type RemovalCutoffs, ValueSummary } from "../../index/value_summary.ts"
 import { rowsOf, type Runner } from "../client/statement.ts";
 
 /**
- * SQL for the time at which a message's Message Expiry Interval ends. A regular expression finds
- * the interval in the JSON column `props`. It cannot match inside a JSON string by mistake, because
- * quotes are escaped there.
+ * SQL for a message's Message Expiry Interval. A regular expression finds it in the JSON column
+ * `props`. It cannot match inside a JSON string by mistake, because quotes are escaped there.
  */
-export const EXPIRY =
-  `timestamp + 1000000000 * substring(props FROM '[{,]"messageExpiry":([0-9]+)')::bigint`;
+export const INTERVAL = `substring(props FROM '[{,]"messageExpiry":([0-9]+)')::bigint`;
+
+/** SQL for the time at which that interval ends. */
+export const EXPIRY = `timestamp + 1000000000 * ${INTERVAL}`;
 
 /**
  * Caches the age of the oldest value in each latest-value channel. With this cache, the periodic

@@ -13,7 +13,7 @@ import { TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import { after, type TopicRange } from "../../index/topic_ranges.ts";
 import type { Runner, Value } from "../client/statement.ts";
 import { cutAt, packed, page, PAGE_VALUE } from "./messages.ts";
-import { EXPIRY } from "./value_ages.ts";
+import { EXPIRY, INTERVAL } from "./value_ages.ts";
 
 /**
  * A topic filter is converted to a LIKE pattern only if it has fewer `+` wildcards than this. With
@@ -65,6 +65,12 @@ export async function matchingValues(
     left: leftAfter(read, cutAt(rows)?.[TOPIC_COLUMN]),
   };
 }
+
+/** `OFFSET 0` forces one index lookup for each topic. */
+export const STAMPS = `SELECT '[' || coalesce(string_agg(format('%s,%s,"%s",%s,%s',
+    place - 1, "offset", timestamp, length(payload), coalesce(${INTERVAL}, -1)), ','), '') || ']'
+  FROM unnest($2::text[]) WITH ORDINALITY AS wanted (name, place),
+    LATERAL (SELECT * FROM latest_values WHERE channel = $1 AND topic = name OFFSET 0) AS stored`;
 
 export async function dueValues(
   runner: Runner,

@@ -216,6 +216,8 @@ export class SqliteReads {
         return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));
       case "valueSets":
         return this.#inTransaction(() => this.#values.sets(this.channels[read.store], read));
+      case "stamps":
+        return this.#values.stamps(this.channels[read.store], read.topics);
       case "topics":
         return this.#readTopics(read);
       case "dueValues":

@@ -41,12 +41,13 @@ const ROW_BYTES = 256;
 
 export const IN_RANGE = "FROM latest_values WHERE channel = ? AND topic >= ? AND topic < ?";
 
+const INTERVAL_SQL = "CASE WHEN json_valid(props) THEN props ->> 'messageExpiry' END";
+
 /**
  * The SQL expression for the time at which a row's Message Expiry Interval ends. It is NULL if the
  * row has none.
  */
-export const EXPIRY_SQL =
-  "timestamp + 1000000000 * CASE WHEN json_valid(props) THEN props ->> 'messageExpiry' END";
+export const EXPIRY_SQL = `timestamp + 1000000000 * ${INTERVAL_SQL}`;
 
 /**
  * An upper bound that is greater than every topic in a SQL comparison. It is a blob, and SQLite
@@ -67,6 +68,10 @@ const MATCHING = `SELECT offset, ${COLUMNS}, ${VALUE_CHECKSUM} ${IN_RANGE} ` +
 
 const SQL = {
   nth: `SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`,
+  // `%d` gives a number even for a damaged row.
+  stamps: `SELECT '[' || coalesce(group_concat(format('%d,%d,"%d",%d,%d', ` +
+    `key, offset, timestamp, length(payload), coalesce(${INTERVAL_SQL}, -1))), '') || ']' ` +
+    "FROM json_each(?) CROSS JOIN latest_values ON channel = ? AND topic = value",
   due: `SELECT topic, offset, CAST(timestamp AS TEXT) ${IN_RANGE} AND timestamp > 0 AND ` +
     `(timestamp < CASE WHEN length(payload) > 0 THEN ? ELSE ? END OR ${EXPIRY_SQL} <= ?)`,
 };
@@ -125,6 +130,10 @@ export class ValueReads {
       }
     });
     return { found: this.offsets.see(channel, found), left };
+  }
+
+  stamps(channel: string, topics: readonly string[]): string {
+    return this.#sql.stamps.get(JSON.stringify(topics), channel)![0] as string;
   }
 
   due(channel: string, read: Extract<Read, { op: "dueValues" }>): DueAnswer {
