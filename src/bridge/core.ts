@@ -18,7 +18,7 @@ export interface BridgeCore {
   readonly providers: ReadonlyMap<string, Provider>;
   readonly retained: LatestStore;
   readonly publisher: Publisher;
-  readonly limits: AppliedLimits;
+  readonly retention: { readonly limits: AppliedLimits };
   readonly peers: Peers;
   readonly system: SystemTopics;
   readonly optionalSpace: OptionalSpace;

@@ -1,5 +1,3 @@
-import { isDeepStrictEqual } from "node:util";
-import { withoutStep } from "../platform/time/clock.ts";
 import { AccessControl } from "../auth/acl/access.ts";
 import { PublishBudgets } from "../auth/publish_rates.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
@@ -12,18 +10,13 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../storage/contract.ts";
-import { matches } from "../topics/filter.ts";
 import { Broadcast } from "./broadcast/broadcast.ts";
-import { AppendChannel } from "./channels/append/channel.ts";
 import { ChannelChanges } from "./channels/append/channel_changes.ts";
-import { ReaderNotes } from "./channels/append/reader_notes.ts";
+import { ChannelFactory } from "./channels/factory.ts";
 import { FormerChannels } from "./channels/former/former_channels.ts";
-import { LatestChannel } from "./channels/latest/channel.ts";
-import { QueueChannel } from "./channels/queue/channel.ts";
 import { AddedChannels } from "./lifecycle/added_channels.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
-import { AppliedLimits } from "./deletions/applied_limits.ts";
 import { ClaimedRetained } from "./publishing/claimed_retained.ts";
 import { DelayedDeletions } from "./deletions/delayed_deletions.ts";
 import { VERBS } from "./control/request.ts";
@@ -36,12 +29,12 @@ import type { ReasonCode } from "./refusals/reason.ts";
 import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
 import { storedReaders } from "./lifecycle/reader_survey.ts";
 import { Restoration } from "./lifecycle/restore.ts";
-import { type Placement, Routes } from "./routes.ts";
+import { Routes } from "./routes.ts";
 import { Sessions } from "./lifecycle/sessions.ts";
 import { SeveralIdentifiers } from "./session/several_identifiers.ts";
 import { Shares } from "./share/shares.ts";
 import { Subscriptions } from "./subscribing/subscribe.ts";
-import { Sweeps } from "./lifecycle/sweeps.ts";
+import { Retention } from "./lifecycle/retention.ts";
 import { BridgeStatus } from "./lifecycle/bridge_status.ts";
 import { Wills } from "./lifecycle/wills.ts";
 import type { Channel } from "./channels/channel.ts";
@@ -81,25 +74,20 @@ export class Broker {
   readonly optionalSpace: OptionalSpace;
   readonly waiting = new Map<Provider, WaitingRows>();
   readonly #broadcastLog: BroadcastLog;
-  #sweeps: Sweeps;
-  /** The configuration with the limits that the sweeps go by. */
-  #swept: Configuration;
-  #isSweeping = false;
   readonly #wills: Wills;
   readonly #deps: LifecycleDependencies;
   readonly #providers: ReadonlyMap<string, Provider>;
   readonly #sessionProvider: Provider;
   readonly #retained: LatestStore;
   readonly #channels: Channel[];
-  readonly #broadcast: Broadcast;
-  readonly #readerNotes = new Map<Provider, ReaderNotes>();
+  readonly #factory: ChannelFactory;
   readonly channelChanges: ChannelChanges;
   /** A reload adds channels and changes their retention. */
   readonly channelSettings = new Map<string, ChannelConfiguration>();
   readonly former: FormerChannels;
   readonly deletions: DelayedDeletions;
   readonly claimed: ClaimedRetained;
-  readonly limits = new AppliedLimits();
+  readonly retention: Retention;
 
   private constructor(
     readonly context: Context,
@@ -111,21 +99,12 @@ export class Broker {
     this.#providers = providers;
     this.former = new FormerChannels(providers, this.channelSettings);
     this.deletions = new DelayedDeletions(context, configuration.storage);
-    for (const each of providers.values()) {
-      this.waiting.set(each, new WaitingRows(each, context));
-      this.#readerNotes.set(each, new ReaderNotes(each, context.drain));
-    }
+    for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
     this.#sessionProvider = provider(configuration.session.storage);
     this.channelChanges = new ChannelChanges(this.#sessionProvider, context.drain);
-    const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
-    const placements = placeChannels(
-      configuration.channels,
-      provider,
-      context,
-      broadcast,
-      this.#readerNotes,
-      this.channelChanges,
-    );
+    const broadcast = new Broadcast([...providers.values()]);
+    this.#factory = new ChannelFactory(context, providers, broadcast, this.channelChanges);
+    const placements = this.#factory.place(configuration.channels);
     for (const channel of configuration.channels) this.channelSettings.set(channel.name, channel);
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
@@ -246,7 +225,7 @@ export class Broker {
       ({ access }, channel) => access?.rules.verbs(channel.name) ?? VERBS[channel.kind],
       ({ access }) => access?.rules.mayDisconnect ?? true,
     );
-    const { sessions, withdrawals, groups, peers } = this;
+    const { routes, sessions, withdrawals, groups, peers } = this;
     this.clients = new ClientRequests(context, sessionStore, {
       ...this.#deps,
       sessions,
@@ -260,8 +239,8 @@ export class Broker {
       broadcast.forget();
       for (const session of this.sessions.registry.ofUser(user)) session.permissionsChanged();
     });
-    this.#swept = configuration;
-    this.#sweeps = this.#newSweeps();
+    const swept = { context, routes, retained, retainedProvider, sessions };
+    this.retention = new Retention(swept, this.claimed, configuration);
   }
 
   /** The number of broadcasts that are still owed. Messages in channels are not counted. */
@@ -315,8 +294,7 @@ export class Broker {
 
   async #restore(willGraceMs: number | undefined): Promise<void> {
     await this.claimed.settle();
-    for (const notes of this.#readerNotes.values()) await notes.load(this.configuration.storage);
-    await this.channelChanges.load(this.configuration.storage);
+    await this.#factory.loadNotes(this.configuration.storage);
     const restoration = new Restoration(
       this.context,
       this.#sessionProvider.sessions(),
@@ -348,8 +326,7 @@ export class Broker {
       await provider.sweepPositions(held, now, maxExpiry);
     }
     await this.deletions.lookAtRoom();
-    this.#isSweeping = true;
-    await this.#sweeps.start();
+    await this.retention.start();
     restoration.awaitReturns(willGraceMs);
   }
 
@@ -395,14 +372,7 @@ export class Broker {
     const retainedProvider = provider(next.retained.storage);
     const addition = new AddedChannels(
       { context, routes, shares, sessions, groups, publisher, retained, claimed, retainedProvider },
-      placeChannels(
-        added,
-        provider,
-        context,
-        this.#broadcast,
-        this.#readerNotes,
-        this.channelChanges,
-      ),
+      this.#factory.place(added),
     );
     for (const { channel } of next.operations === undefined ? [] : addition.placements) {
       if (channel.kind === "queue") await channel.unresolved.load();
@@ -428,50 +398,11 @@ export class Broker {
     addition?.route();
     if (addition !== undefined) void this.channelChanges.storeFilters(this.routes);
     this.deletions.configure(next.storage);
-    this.applyLimits();
-  }
-
-  /** Makes the channels and the sweeps go by `limits`. */
-  applyLimits(): void {
-    const { channels, retained } = this.#swept;
-    const before = new Map(channels.map((settings) => [settings.name, settings]));
-    const next = this.#swept = this.limits.inCore(this.configuration);
-    const changed = next.channels.filter((each) => !isDeepStrictEqual(before.get(each.name), each));
-    if (changed.length === 0 && next.retained.retentionPeriodMs === retained.retentionPeriodMs) {
-      return;
-    }
-    for (const settings of changed) {
-      const channel = this.routes.channel(settings.name);
-      if (channel?.kind === "append" && settings.type === "append") channel.setPolicy(settings);
-      if (channel?.kind === "latest" && settings.type === "latest") {
-        channel.policy = settings;
-        this.claimed.retentionChanged(channel);
-      }
-    }
-    this.#sweeps.stop();
-    this.#sweeps = this.#newSweeps();
-    if (this.#isSweeping) void this.#sweeps.start();
-  }
-
-  #newSweeps(): Sweeps {
-    return new Sweeps(
-      this.context,
-      this.#swept,
-      this.#channels,
-      this.#retained,
-      this.#providers.get(this.#swept.retained.storage)!,
-      this.sessions,
-      this.#isSweeping ? this.#sweeps : undefined,
-      (topic) => this.routes.isCertificate(topic),
-    );
+    this.retention.apply(next);
   }
 
   async commitWaiting(): Promise<void> {
     await Promise.all(this.waiting.values().map((each) => each.commit()));
-  }
-
-  sweepNow(): void {
-    void withoutStep(this.context.clock, () => this.#sweeps.ageSweep());
   }
 
   /** Returns false if the client is not connected. */
@@ -508,9 +439,8 @@ export class Broker {
 
   /** Call it after the listeners have stopped accepting connections. */
   async stopSessions(step = PATIENTLY): Promise<void> {
-    this.#isSweeping = false;
     this.context.bursts.stopping = true;
-    this.#sweeps.stop();
+    this.retention.stop();
     for (const each of this.waiting.values()) each.stop();
     this.context.bursts.room.stop();
     await step("broadcasts", () => this.publisher.direct.stop());
@@ -586,72 +516,6 @@ const SNAPSHOT_BYTES_PER_MS = 250;
 const SNAPSHOT_FILE_MS = 200;
 
 const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator" };
-
-function placeChannels(
-  channels: readonly ChannelConfiguration[],
-  provider: (name: string) => Provider,
-  context: Context,
-  broadcast: Broadcast,
-  readerNotes: ReadonlyMap<Provider, ReaderNotes>,
-  changes: ChannelChanges,
-): Placement<Channel>[] {
-  const subscribers = (topic: string) => broadcast.subscribers(topic);
-  const appends = new Map<string, AppendChannel>();
-  const placements: Placement<Channel>[] = [];
-  for (const channel of channels) {
-    if (channel.type !== "append") continue;
-    const home = provider(channel.storage);
-    const store = home.append(channel.name);
-    store.setMaxBytes(channel.maxBytes);
-    const notes = readerNotes.get(home)!;
-    const made = new AppendChannel(
-      channel.name,
-      store,
-      home,
-      channel,
-      context,
-      subscribers,
-      notes,
-      changes,
-    );
-    appends.set(channel.name, made);
-    placements.push({
-      channel: made,
-      filters: channel.filters,
-      deadLetter: channel.deadLetterOf !== undefined,
-    });
-  }
-  for (const channel of channels) {
-    const home = provider(channel.storage);
-    if (channel.type === "latest") {
-      const made = new LatestChannel(
-        channel.name,
-        home.latest(channel.name),
-        home,
-        channel,
-        context,
-        (topic) => channel.filters.some((filter) => matches(filter, topic)),
-      );
-      placements.push({ channel: made, filters: channel.filters, deadLetter: false });
-    } else if (channel.type === "queue") {
-      const store = home.queue(channel.name);
-      store.setMaxBytes(channel.maxBytes);
-      const unresolved = appends.get(channel.deadLetter)!;
-      const [filter] = channel.filters;
-      const made = new QueueChannel(
-        channel.name,
-        store,
-        home,
-        channel,
-        filter,
-        unresolved,
-        context,
-      );
-      placements.push({ channel: made, filters: channel.filters, deadLetter: false });
-    }
-  }
-  return placements;
-}
 
 export function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   const stores: StoreSpec[] = configuration.channels

@@ -150,7 +150,7 @@ export async function startBroker(
         broker.channelChanges.followStep(step);
       },
       () => {
-        broker.sweepNow();
+        broker.retention.sweepNow();
         services.features.ingest?.sweepNow();
       },
     );

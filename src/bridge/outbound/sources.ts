@@ -100,7 +100,7 @@ export async function openSources(
  */
 async function openOrdinary(
   rule: OutboundRule,
-  { optionalSpace: room, limits }: BridgeCore,
+  { optionalSpace: room, retention: { limits } }: BridgeCore,
   history: RuleHistory,
   newLane: (stored: boolean) => BridgeLane,
 ): Promise<OrdinarySource> {

@@ -11,6 +11,7 @@ import type { Channel } from "../channels/channel.ts";
 import { trimInSteps } from "../channels/append/retention.ts";
 import type { QueueChannel } from "../channels/queue/channel.ts";
 import { firstKeptLetter } from "../channels/queue/dead_letter_age.ts";
+import type { Routes } from "../routes.ts";
 import type { Sessions } from "./sessions.ts";
 import { UndatedRetention } from "../undated.ts";
 
@@ -20,6 +21,14 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
 
 /** An expired message is never delivered, so this sweep only frees its space. */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
+
+export interface SweepDependencies {
+  readonly context: Context;
+  readonly routes: Routes<Channel>;
+  readonly retained: LatestStore;
+  readonly retainedProvider: Provider;
+  readonly sessions: Pick<Sessions, "positions">;
+}
 
 interface SweptChannel {
   readonly name: string;
@@ -61,26 +70,20 @@ export class Sweeps {
   #stopped = false;
 
   constructor(
-    private readonly context: Context,
+    private readonly deps: SweepDependencies,
     configuration: Configuration,
-    private readonly channels: readonly Channel[],
-    private readonly retained: LatestStore,
-    private readonly retainedProvider: Provider,
-    private readonly sessions: Pick<Sessions, "positions">,
     /** The object that this one replaces after a reload. */
     earlier?: Sweeps,
-    /** Returns true for a retained message that stays whatever its age. */
-    private readonly isKept?: (topic: string) => boolean,
   ) {
+    const { context, routes, retained } = deps;
     this.#startedAt = earlier === undefined ? context.clock.monotonic() : earlier.#startedAt;
     this.#isFirst = earlier === undefined;
     const firsts = new Map(
       earlier === undefined ? [] : earlier.#appends.map((each) => [each.channel, each.firstOfRun]),
     );
     const deadlines: number[] = [];
-    const byName = new Map(channels.map((channel) => [channel.name, channel]));
     for (const settings of configuration.channels) {
-      const channel = byName.get(settings.name);
+      const channel = routes.channel(settings.name);
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
         const firstOfRun = firsts.get(channel) ?? channel.store.next();
@@ -120,14 +123,17 @@ export class Sweeps {
       if (queue.provider.kind === "memory" && maxBytes !== undefined) await queue.sweep(now);
       else if (await queue.moves.sweepAtStart(now, maxBytes)) unfinished.push(queue);
     };
-    await withoutStep(this.context.clock, () => this.ageSweep(this.#isFirst ? atStart : undefined));
+    await withoutStep(
+      this.deps.context.clock,
+      () => this.ageSweep(this.#isFirst ? atStart : undefined),
+    );
     if (this.#stopped) return;
     for (const { moves } of unfinished) moves.moveBacklog();
-    this.context.log.info("retention sweeps run", {
+    this.deps.context.log.info("retention sweeps run", {
       size_sweep_ms: SIZE_SWEEP_MS,
       age_sweep_ms: this.#ageSweepMs,
     });
-    const { clock } = this.context;
+    const { clock } = this.deps.context;
     this.#repeat(SIZE_SWEEP_MS, () => this.sizeSweep());
     this.#repeat(this.#ageSweepMs, () => withoutStep(clock, () => this.ageSweep()));
     this.#repeat(
@@ -144,7 +150,7 @@ export class Sweeps {
   #repeat(periodMs: number, sweep: () => Promise<void>): void {
     const slot = this.#timers.length;
     const arm = () => {
-      this.#timers[slot] = this.context.timers.after(periodMs, () => {
+      this.#timers[slot] = this.deps.context.timers.after(periodMs, () => {
         void sweep().finally(() => {
           if (!this.#stopped) arm();
         });
@@ -164,28 +170,30 @@ export class Sweeps {
   async ageSweep(
     sweepQueue = (queue: QueueChannel, now: Nanoseconds) => queue.sweep(now),
   ): Promise<void> {
-    const { clock } = this.context;
+    const { context, context: { clock }, routes, retained, retainedProvider } = this.deps;
+    // A Sparkplug certificate stays whatever its age.
+    const isKept = (topic: string) => routes.isCertificate(topic);
     const now = clock.wall();
     const runMs = clock.monotonic() - this.#startedAt;
     for (const append of this.#appends) await this.#trimByAge(append, now, runMs);
     for (const [store, { periodMs, of }] of this.#inherited) {
       if (runMs <= periodMs) continue;
       await this.#sweep(of, "age", async () => {
-        const went = await removeFutureValues(store, clock, this.isKept);
+        const went = await removeFutureValues(store, clock, isKept);
         this.#inherited.delete(store);
         return went;
       });
     }
-    for (const channel of this.channels) {
+    for (const { channel } of routes.placements()) {
       if (channel.kind === "latest") await this.#guard(channel.name, () => channel.sweep(now));
       if (channel.kind === "queue") await this.#guard(channel.name, () => sweepQueue(channel, now));
     }
     const periodMs = this.#retainedPeriodMs;
-    const undated = new UndatedRetention(this.retainedProvider, this.context);
+    const undated = new UndatedRetention(retainedProvider, context);
     await this.#sweep(
-      { name: this.retained.channel, retentionRemoved: 0 },
+      { name: retained.channel, retentionRemoved: 0 },
       "age",
-      () => undated.trimLatest(this.retained, "values", now, periodMs, this.isKept),
+      () => undated.trimLatest(retained, "values", now, periodMs, isKept),
     );
   }
 
@@ -193,7 +201,7 @@ export class Sweeps {
     const { channel, periodMs, firstOfRun, hasDeadLetters } = append;
     const { store } = channel;
     if (periodMs === undefined || store.floor() === store.next()) return;
-    const undated = new UndatedRetention(channel.provider, this.context);
+    const undated = new UndatedRetention(channel.provider, this.deps.context);
     let kept: Offset | undefined;
     if (hasDeadLetters) {
       // If a letter cannot be read, the timestamps decide, so that it does not stop retention.
@@ -207,7 +215,7 @@ export class Sweeps {
       await this.#sweep(
         channel,
         "age",
-        () => trimFuture(store, this.context.clock, periodMs, runMs, moveReaders, kept),
+        () => trimFuture(store, this.deps.context.clock, periodMs, runMs, moveReaders, kept),
       );
     }
     if (!hasDeadLetters) kept = await undated.firstKept(store, now, periodMs);
@@ -233,15 +241,15 @@ export class Sweeps {
   /** A failure does not hold retention back, because a damaged record would then fill the disk. */
   async #moveReaders(channel: AppendChannel, below: Offset): Promise<boolean> {
     await this.#guard(channel.name, async () => {
-      await this.sessions.positions.loadBelow(channel, below);
+      await this.deps.sessions.positions.loadBelow(channel, below);
       await channel.moveReaders(below);
     });
     return !this.#stopped;
   }
 
   async retainedExpirySweep(): Promise<void> {
-    const now = this.context.clock.wall();
-    await this.#guard(this.retained.channel, () => this.retained.removeExpired(now));
+    const now = this.deps.context.clock.wall();
+    await this.#guard(this.deps.retained.channel, () => this.deps.retained.removeExpired(now));
   }
 
   async #sweep(
@@ -253,7 +261,7 @@ export class Sweeps {
       const { removed, freed } = await trim();
       if (removed === 0) return;
       of.retentionRemoved += removed;
-      this.context.log.info("retention removed records", {
+      this.deps.context.log.info("retention removed records", {
         channel: of.name,
         by,
         removed,
@@ -267,7 +275,7 @@ export class Sweeps {
     try {
       await work();
     } catch (error) {
-      this.context.log.error("a retention sweep failed; it runs again at its next turn", {
+      this.deps.context.log.error("a retention sweep failed; it runs again at its next turn", {
         channel,
         error: errorText(error),
       });

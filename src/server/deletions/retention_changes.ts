@@ -40,7 +40,7 @@ export class RetentionChanges {
   readonly #forecast: LossForecast;
   #applying: Promise<void> | undefined;
 
-  /** @param applyToTables makes the tables read `broker.limits` again */
+  /** @param applyToTables makes the tables read the applied limits again */
   constructor(private readonly broker: Broker, private readonly applyToTables: () => void) {
     this.#forecast = new LossForecast(broker);
   }
@@ -55,12 +55,12 @@ export class RetentionChanges {
       await stored.load();
     }
     (await this.prepare(configuration))();
-    broker.applyLimits();
+    broker.retention.apply(broker.configuration);
     await this.store();
   }
 
   /**
-   * Returns the function that sets `broker.limits` for `next`, whose stores and tables must be open.
+   * Returns the function that sets the applied limits for `next`, whose stores and tables must be open.
    * @param isConfirmed true if the operator has agreed to what this change deletes
    */
   async prepare(next: Configuration, isConfirmed = false): Promise<() => void> {
@@ -135,7 +135,7 @@ export class RetentionChanges {
 
   #apply(change: LimitsChange): void {
     const { data, data: { subject, provider, wanted }, earlier } = change;
-    const { deletions, limits } = this.broker;
+    const { deletions, retention: { limits } } = this.broker;
     const names = narrowed(wanted, earlier);
     const applied = widened(wanted, names, earlier);
     const wait = names.length > 0 ? { wanted, leftMs: this.#leftMs(data) } : undefined;
@@ -176,7 +176,7 @@ export class RetentionChanges {
   #applySoon(): Promise<void> {
     return this.#applying ??= Promise.resolve().then(() => {
       this.#applying = undefined;
-      this.broker.applyLimits();
+      this.broker.retention.apply(this.broker.configuration);
       this.applyToTables();
     });
   }

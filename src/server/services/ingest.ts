@@ -36,7 +36,7 @@ export class IngestService {
       broker.context,
       broker.waiting.get(providers.get(storage)!)!,
       temporaryFolder,
-      broker.limits,
+      broker.retention.limits,
     );
     await this.#ingest.loadRoutes();
     await this.#loadRetained(broker, this.configuration);

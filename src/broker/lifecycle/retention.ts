@@ -1,0 +1,60 @@
+import { isDeepStrictEqual } from "node:util";
+import type { Configuration } from "../../config/configuration.ts";
+import { withoutStep } from "../../platform/time/clock.ts";
+import { AppliedLimits } from "../deletions/applied_limits.ts";
+import type { ClaimedRetained } from "../publishing/claimed_retained.ts";
+import { type SweepDependencies, Sweeps } from "./sweeps.ts";
+
+/** Makes the channels and the sweeps go by the applied limits. */
+export class Retention {
+  readonly limits = new AppliedLimits();
+  /** The configuration with the limits that the sweeps go by. */
+  #swept: Configuration;
+  #sweeps: Sweeps;
+  #isSweeping = false;
+
+  constructor(
+    private readonly deps: SweepDependencies,
+    private readonly claimed: ClaimedRetained,
+    configuration: Configuration,
+  ) {
+    this.#swept = configuration;
+    this.#sweeps = new Sweeps(deps, configuration);
+  }
+
+  /** Call it whenever the configuration or `limits` have changed. */
+  apply(configuration: Configuration): void {
+    const { channels, retained } = this.#swept;
+    const before = new Map(channels.map((settings) => [settings.name, settings]));
+    const next = this.#swept = this.limits.inCore(configuration);
+    const changed = next.channels.filter((each) => !isDeepStrictEqual(before.get(each.name), each));
+    if (changed.length === 0 && next.retained.retentionPeriodMs === retained.retentionPeriodMs) {
+      return;
+    }
+    for (const settings of changed) {
+      const channel = this.deps.routes.channel(settings.name);
+      if (channel?.kind === "append" && settings.type === "append") channel.setPolicy(settings);
+      if (channel?.kind === "latest" && settings.type === "latest") {
+        channel.policy = settings;
+        this.claimed.retentionChanged(channel);
+      }
+    }
+    this.#sweeps.stop();
+    this.#sweeps = new Sweeps(this.deps, next, this.#isSweeping ? this.#sweeps : undefined);
+    if (this.#isSweeping) void this.#sweeps.start();
+  }
+
+  start(): Promise<void> {
+    this.#isSweeping = true;
+    return this.#sweeps.start();
+  }
+
+  sweepNow(): void {
+    void withoutStep(this.deps.context.clock, () => this.#sweeps.ageSweep());
+  }
+
+  stop(): void {
+    this.#isSweeping = false;
+    this.#sweeps.stop();
+  }
+}
