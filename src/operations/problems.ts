@@ -3,7 +3,12 @@ import type { Configuration } from "../config/configuration.ts";
 import { memory } from "../platform/memory/account.ts";
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
 import { Recurrence } from "../platform/time/recurrence.ts";
-import { type FailedChecksums, type Provider, roomForPublishes } from "../storage/contract.ts";
+import {
+  type FailedChecksums,
+  type Provider,
+  roomForPublishes,
+  usedBytes,
+} from "../storage/contract.ts";
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/errors/damage.ts";
@@ -139,9 +144,8 @@ export class ProblemList {
 
   *#ofSpace(provider: Provider): Iterable<Problem | Doubt> {
     const { name } = provider;
-    const { bytes, freeBytes = 0 } = provider.statistics();
     const most = this.configuration.storage.providers.get(name)?.maxBytes || Infinity;
-    const used = bytes - freeBytes;
+    const used = usedBytes(provider.statistics());
     const isNearlyFull = used > NEARLY_FULL * most;
     const room = roomForPublishes(most, this.broker.context.limits);
     if (isNearlyFull || used > NEARLY_REFUSING * room) {

@@ -32,7 +32,7 @@ export * from "./contract/publish.ts";
 export type * from "./contract/queue.ts";
 export * from "./contract/record_store.ts";
 export type * from "./contract/sessions.ts";
-export type * from "./contract/statistics.ts";
+export * from "./contract/statistics.ts";
 export type * from "./contract/transfer.ts";
 export type { Priority } from "./contract/priority.ts";
 export type { Flushes };
@@ -41,7 +41,7 @@ export type { Flushes };
 export interface WriteWatcher {
   submitted(bytes: number): void;
   /** A write has met the provider's `max_bytes` or a full disk. */
-  refusedForRoom(): void;
+  refusedForRoom(by: "limit" | "disk"): void;
 }
 
 export interface Provider {

@@ -34,6 +34,8 @@ export interface DelayedDeletion {
    * deleted, and there is then no problem. It must not use storage.
    */
   loses(): string | undefined;
+  /** Estimates the bytes that an end now would free. It may stop counting at `USEFUL_BYTES`. */
+  frees(): number | Promise<number>;
   /** The room below a `max_bytes` other than the provider's. */
   room?(): BoundedRoom | undefined;
   /** Stores the time that is left. It is called now and then, and at a stop. */
@@ -185,12 +187,27 @@ export class DelayedDeletions {
     await Promise.all(waits.map((each) => this.#checkpoint(each.deletion, each.countdown.leftMs)));
   }
 
-  #endIfShort(provider: Provider): void {
+  async #endIfShort(provider: Provider): Promise<void> {
     const watch = this.#watches.get(provider);
-    for (const { deletion } of this.#waits.values()) {
-      if (deletion.provider !== provider || !watch?.isShort(deletion.room?.())) continue;
-      this.#endUnasked(deletion, "room");
+    const waits = [...this.#waits.values()].filter(({ deletion }) =>
+      deletion.provider === provider
+    );
+    for (const wait of waits) if (watch!.isAtLimit(wait.deletion.room?.())) this.#endForRoom(wait);
+    const useful = watch?.usefulBytes();
+    if (useful === undefined) return;
+    const sizes = await Promise.all(
+      waits.map(async (it) => [await it.deletion.frees(), it] as const),
+    );
+    // The smallest deletions go on waiting, as long as they would free too little together.
+    let freed = 0;
+    for (const [bytes, wait] of sizes.sort(([one], [other]) => one - other)) {
+      if ((freed += bytes) >= useful) this.#endForRoom(wait);
     }
+  }
+
+  /** The wait may have ended while it was weighed, as when the change was taken back. */
+  #endForRoom(wait: RunningWait): void {
+    if (this.#waits.get(wait.deletion.subject) === wait) this.#endUnasked(wait.deletion, "room");
   }
 
   #end(deletion: DelayedDeletion, cause: WaitEnd): Promise<void> {

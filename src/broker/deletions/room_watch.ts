@@ -1,9 +1,14 @@
 import { dirname } from "node:path";
 import type { ProviderConfiguration } from "../../config/configuration.ts";
-import { measureDisk } from "../../platform/free_space.ts";
+import { measureDisk, UNKNOWN_SPACE } from "../../platform/free_space.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import { type Provider, roomForPublishes, type WriteWatcher } from "../../storage/contract.ts";
+import {
+  type Provider,
+  roomForPublishes,
+  usedBytes,
+  type WriteWatcher,
+} from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 
 /** Other programs fill a disk too, and not every write is a publish. */
@@ -18,6 +23,12 @@ const DISK_KEPT_BYTES = 1024 ** 2;
 /** A small publish takes many times its size, in pages, indexes and the log. */
 const MOST_GROWTH = 32;
 
+/**
+ * On a full disk, deleting less than this loses data and makes no room that lasts. If the database
+ * itself fills the disk, a shorter retention also ends its growth, so a little is enough.
+ */
+export const USEFUL_BYTES = { onForeignFill: 1024 ** 2, onOwnFill: 64 * 1024 };
+
 export interface BoundedRoom {
   readonly size: number;
   readonly free: number;
@@ -27,17 +38,18 @@ export interface BoundedRoom {
 export class RoomWatch implements WriteWatcher {
   #disk: BoundedRoom | undefined;
   #measuring: Promise<void> | undefined;
-  #hasRefused = false;
+  /** What has refused a write since the last regular look. */
+  readonly #refusals = new Set<"limit" | "disk">();
   #largestWrite = 0;
   #bytesUntilLook = 0;
   #timer: Timer | undefined;
 
-  /** @param look is called whenever `isShort` may have another answer */
+  /** @param look is called whenever the room may have changed */
   constructor(
     private readonly provider: Provider,
     private readonly settings: ProviderConfiguration,
     private readonly context: Context,
-    private readonly look: () => void,
+    private readonly look: () => Promise<void>,
   ) {
     provider.writeWatcher = this;
     this.#lookLater();
@@ -53,40 +65,57 @@ export class RoomWatch implements WriteWatcher {
     if ((this.#bytesUntilLook -= bytes) <= 0) void this.lookSoon();
   }
 
-  refusedForRoom(): void {
-    this.#hasRefused = true;
+  refusedForRoom(by: "limit" | "disk"): void {
+    this.#refusals.add(by);
     void this.lookSoon();
   }
 
   /** Looks once the running write is handed over, and again when the disk has answered. */
   async lookSoon(): Promise<void> {
     this.#bytesUntilLook = Infinity;
-    queueMicrotask(this.look);
-    if (this.settings.type !== "sqlite") return;
-    await (this.#measuring ??= diskOf(dirname(this.settings.filePath)).then((disk) => {
-      this.#disk = disk;
-      this.#measuring = undefined;
-      this.look();
-    }));
+    const { settings } = this;
+    if (settings.type === "sqlite") this.#measuring ??= this.#measure(dirname(settings.filePath));
+    await Promise.all([Promise.resolve().then(this.look), this.#measuring]);
+  }
+
+  /** Of a disk that does not tell its room, the first refusal shows that it is full. */
+  async #measure(folder: string): Promise<void> {
+    const { available, forRoot, size } = await measureDisk(folder).catch(() => UNKNOWN_SPACE);
+    this.#disk = { size, free: available + (Deno.uid() === 0 ? forRoot : 0) - DISK_KEPT_BYTES };
+    this.#measuring = undefined;
+    await this.look();
   }
 
   /** @param own the room below a channel's `max_bytes` */
-  isShort(own?: BoundedRoom): boolean {
-    const { bytes, freeBytes = 0, waitingBytes } = this.provider.statistics();
+  isAtLimit(own?: BoundedRoom): boolean {
     const size = roomForPublishes(this.settings.maxBytes, this.context.limits);
-    const spare = Math.min(
-      beyondMargin({ size, free: size - bytes + freeBytes }),
-      beyondMargin(this.#disk) + freeBytes,
-      beyondMargin(own),
-    ) - 2 * Math.max(waitingBytes, this.#largestWrite);
-    this.#bytesUntilLook = Math.min(this.#bytesUntilLook, spare / MOST_GROWTH);
+    const ofProvider = { size, free: size - usedBytes(this.provider.statistics()) };
     const state = this.provider.kind === "memory" ? memory.status()?.state : undefined;
-    return spare <= 0 || this.#hasRefused || state === "refusing" || state === "full";
+    return this.#isShort(Math.min(beyondMargin(ofProvider), beyondMargin(own))) ||
+      this.#refusals.has("limit") || state === "refusing" || state === "full";
+  }
+
+  /** Returns the least that is worth deleting for the disk, or undefined if the disk has room. */
+  usefulBytes(): number | undefined {
+    const { bytes, freeBytes = 0 } = this.provider.statistics();
+    const isShort = this.#isShort(beyondMargin(this.#disk) + freeBytes);
+    if (!isShort && !this.#refusals.has("disk")) return undefined;
+    const isOwnFill = 2 * bytes > (this.#disk?.size || Infinity);
+    return isOwnFill ? USEFUL_BYTES.onOwnFill : USEFUL_BYTES.onForeignFill;
+  }
+
+  /** Also decides when to look again. A disk can stay short, and must not be measured at each write. */
+  #isShort(room: number): boolean {
+    const spare = room - 2 * Math.max(this.provider.statistics().waitingBytes, this.#largestWrite);
+    const untilLook = spare > 0 ? spare / MOST_GROWTH : USEFUL_BYTES.onOwnFill;
+    this.#bytesUntilLook = Math.min(this.#bytesUntilLook, untilLook);
+    return spare <= 0;
   }
 
   #lookLater(): void {
     this.#timer = this.context.timers.after(LOOK_EVERY_MS, () => {
       this.#largestWrite = 0;
+      this.#refusals.clear();
       this.#lookLater();
       void this.lookSoon();
     }, "roughly");
@@ -95,12 +124,4 @@ export class RoomWatch implements WriteWatcher {
 
 function beyondMargin(room: BoundedRoom | undefined): number {
   return room ? room.free - Math.min(MARGIN.mostBytes, MARGIN.share * room.size) : Infinity;
-}
-
-/** Returns undefined if the disk does not tell. Its first refusal then shows that it is full. */
-function diskOf(folder: string): Promise<BoundedRoom | undefined> {
-  return measureDisk(folder).then(({ available, forRoot, size }) => {
-    const free = available + (Deno.uid() === 0 ? forRoot : 0) - DISK_KEPT_BYTES;
-    return { size, free };
-  }, () => undefined);
 }

@@ -6,6 +6,7 @@
 import { counted } from "../../platform/text/counted.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { REFUSED_SESSIONS } from "../../storage/notes/broker_kinds.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
 import type { Sessions } from "./sessions.ts";
 import type { Session } from "../session/session.ts";
@@ -71,6 +72,8 @@ export class RefusedSessions {
         } whose subscriptions no longer ` +
           "fit the queues, each at once if its client connects";
       },
+      frees: () =>
+        this.#waiting.values().reduce((sum, it) => sum + (logReaders.of(it)?.bytes ?? 0), 0),
       checkpoint,
       end: async () => {
         for (const each of this.#waiting) {

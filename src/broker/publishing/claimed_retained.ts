@@ -7,6 +7,7 @@ import { Serial } from "../../platform/async/serial.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { counted } from "../../platform/text/counted.ts";
 import {
+  bytesOfValue,
   type Provider,
   RETAINED,
   StorageFailure,
@@ -31,6 +32,8 @@ type ClaimWait = NoteOf<typeof CLAIMED_RETAINED>[string];
 
 class RetainedClaim {
   readonly offsets = new Map<string, Offset>();
+  /** The mean size of the messages that were kept. */
+  meanBytes = 0;
   /** The topics whose messages the channel has not copied. */
   readonly lost = new Set<string>();
   /** The topics with a newer publish. Their messages may not have left the store yet. */
@@ -173,10 +176,11 @@ export class ClaimedRetained {
     }
   }
 
-  #keep(channel: Destination, { offset, topic }: ValueStamp, isCopied: boolean): void {
+  #keep(channel: Destination, found: ValueStamp, isCopied: boolean): void {
     const claim = this.#claims.getOrInsertComputed(channel, () => new RetainedClaim());
-    claim.offsets.set(topic, offset);
-    if (!isCopied) claim.lost.add(topic);
+    claim.offsets.set(found.topic, found.offset);
+    claim.meanBytes += (bytesOfValue(found) - claim.meanBytes) / claim.offsets.size;
+    if (!isCopied) claim.lost.add(found.topic);
     this.#uncount ??= memory.add({
       name: "claimed_retained",
       measure: (report) => {
@@ -210,6 +214,7 @@ export class ClaimedRetained {
       loses: () =>
         claim.lost.size === 0 ? undefined : `the retained messages of ` +
           `${counted(claim.lost.size, "topic")} that channel ${name} has taken`,
+      frees: () => claim.meanBytes * claim.offsets.size,
       checkpoint: async (leftMs) => {
         wait.leftMs = leftMs;
         await this.#store();

@@ -1,5 +1,5 @@
 import type { Clock } from "../../platform/time/clock.ts";
-import type { Provider } from "../../storage/contract.ts";
+import { type Provider, usedBytes } from "../../storage/contract.ts";
 
 const MEASURED_FOR_MS = 250;
 
@@ -46,7 +46,7 @@ export class OptionalSpace {
     const now = this.clock.monotonic();
     if (now - this.#measuredAt < MEASURED_FOR_MS) return this.#bytes;
     this.#measuredAt = now;
-    const { bytes, freeBytes = 0, waitingBytes } = this.provider.statistics();
-    return this.#bytes = bytes - freeBytes + waitingBytes;
+    const statistics = this.provider.statistics();
+    return this.#bytes = usedBytes(statistics) + statistics.waitingBytes;
   }
 }

@@ -11,6 +11,9 @@ const OVERSHOOT = 1.1;
 /** Sweeps can be late, and clocks are corrected by a little. */
 const SLACK_MS = 60_000;
 
+/** A full disk asks often what a period would free, and each answer takes reads. */
+const WEIGHED_FOR_MS = 5_000;
+
 export class LossForecast {
   constructor(private readonly broker: Pick<Broker, "context" | "deletions">) {}
 
@@ -49,6 +52,30 @@ export class LossForecast {
       return await data.has(expiredAt(toMilliseconds(wall)), name) &&
         await data.has(expiredAt(await ranUntil()), name);
     }, false);
+  }
+
+  /** Returns a function that estimates the bytes which `names` would free now. Unreadable data frees none. */
+  weigher(data: LimitedData, names: readonly LimitName[]): () => Promise<number> {
+    const { deletions, context: { clock } } = this.broker;
+    const weigh = async () => {
+      let bytes = 0;
+      for (const name of names.filter((name) => name !== "retentionBytes")) {
+        const to = toMilliseconds(clock.wall()) - data.wanted[name]!;
+        await data.bytesBefore(to, name)
+          .then((more) => bytes += more, (error) => deletions.failed(data.provider, error));
+      }
+      return bytes;
+    };
+    let last = { at: -Infinity, bytes: Promise.resolve(0) };
+    return async () => {
+      if (clock.monotonic() - last.at >= WEIGHED_FOR_MS) {
+        last = { at: Infinity, bytes: weigh().finally(() => last.at = clock.monotonic()) };
+      }
+      const beyond = names.includes("retentionBytes")
+        ? data.bytes!() - data.wanted.retentionBytes!
+        : 0;
+      return Math.max(beyond, await last.bytes);
+    };
   }
 
   async #where(

@@ -157,6 +157,7 @@ export class RetentionChanges {
       provider,
       loses: () =>
         names.filter(loses).map((name) => lossInWords(data, name)).join(", and ") || undefined,
+      frees: this.#forecast.weigher(data, names),
       room: () => data.room?.(applied),
       checkpoint: async (leftMs) => {
         stored.entries.set(subject, { applied, wait: { wanted, leftMs } });

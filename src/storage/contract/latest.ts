@@ -32,6 +32,14 @@ export interface ValueStamp extends Pick<Message, "topic" | "timestamp" | "prope
   readonly payloadBytes: number;
 }
 
+/** About what a database adds to each row, for its other columns and its key in an index. */
+export const ROW_OVERHEAD_BYTES = 64;
+
+/** Estimates the room that a value takes in a database. */
+export function bytesOfValue({ topic, payloadBytes }: ValueStamp): number {
+  return ROW_OVERHEAD_BYTES + topic.length + payloadBytes;
+}
+
 export function stampOf({ offset, message }: StoredRecord): ValueStamp {
   const { topic, timestamp, properties, payload } = message;
   return { topic, timestamp, properties, offset, payloadBytes: payload.length };

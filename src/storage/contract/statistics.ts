@@ -56,3 +56,8 @@ export interface FailedChecksums {
   /** The same places without topics and client ids. */
   readonly newestUnnamed: readonly string[];
 }
+
+/** Returns the bytes that the stored data takes, without the writes that wait. */
+export function usedBytes({ bytes, freeBytes = 0 }: ProviderStatistics): number {
+  return bytes - freeBytes;
+}

@@ -344,7 +344,7 @@ export class MemoryProvider implements Provider {
     const ofReserve = isOfAlerts ? alertsShareOf(this.options.reserveBytes) : 0;
     if (this.#count.charge(growth, freed, ofReserve)) return undefined;
     this.refusedWrites++;
-    this.writeWatcher?.refusedForRoom();
+    this.writeWatcher?.refusedForRoom("limit");
     return new StorageFailure("full", `storage provider ${this.name} is full`);
   }
 

@@ -243,9 +243,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       timers,
       answerable: (tell) => this.#afterSending(() => tell(undefined)),
       committed: () => this.failing = false,
-      failed: ({ kind, text, decided }) => {
+      failed: ({ kind, text, decided, diskFull }) => {
         this.refusedWrites++;
-        if (kind === "full") this.writeWatcher?.refusedForRoom();
+        if (kind === "full") this.writeWatcher?.refusedForRoom(diskFull ? "disk" : "limit");
         if (!decided) this.notWritten(text);
       },
       thrown: (error) => this.untold(error),

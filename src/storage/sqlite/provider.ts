@@ -453,7 +453,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
    */
   #failed({ kind, text, diskFull }: Failure): void {
     this.refusedWrites++;
-    if (kind === "full") this.writeWatcher?.refusedForRoom();
+    if (kind === "full") this.writeWatcher?.refusedForRoom(diskFull ? "disk" : "limit");
     if (kind !== "full" || diskFull) this.notWritten(text);
   }
 

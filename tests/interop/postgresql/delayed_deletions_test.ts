@@ -1,3 +1,4 @@
+import { assertEndsOnlyIfUseful } from "../../server/deletions/full_disk.ts";
 import {
   assertEndsBeforeRefusal,
   assertJudgesByAges,
@@ -17,3 +18,6 @@ Deno.test("a site on PostgreSQL that gains the line waits only if it has a slip"
 
 Deno.test("the wait ends before max_bytes of PostgreSQL refuses a publish", () =>
   assertEndsBeforeRefusal(newSchema(), "provider"));
+
+Deno.test("a full disk of PostgreSQL ends only the waits that would free a useful amount", () =>
+  assertEndsOnlyIfUseful(newSchema()));
