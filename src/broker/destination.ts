@@ -1,10 +1,4 @@
-import type {
-  AppendStore,
-  LatestStore,
-  Provider,
-  QueueStore,
-  ValueStamp,
-} from "../storage/contract.ts";
+import type { AppendStore, LatestStore, Provider, QueueStore } from "../storage/contract.ts";
 import type { BorrowedMessage, Message, Offset } from "../storage/record.ts";
 
 export type Destination = AppendDestination | LatestDestination | QueueDestination;
@@ -39,7 +33,7 @@ export interface LatestDestination extends AnyDestination {
   readonly store: LatestStore;
   passOn(message: Message): void;
   deliveryCost(topic: string): number;
-  isPast(message: Message | ValueStamp): boolean;
+  isPast(message: Message): boolean;
   /** Called when a publish deleted a topic that had no value. Such a publish gets no offset. */
   readonly deletedNothing: (message: BorrowedMessage) => void;
 }

@@ -146,26 +146,27 @@ export class ClaimedRetained {
 
   async #settle(published: Set<string>): Promise<void> {
     const { context, routes, provider, deletions } = this;
-    const store = provider.latest(RETAINED);
+    const search = { context, routes, retained: provider.latest(RETAINED), published };
     for (const { outdated } of this.#claims.values()) {
       for (const each of outdated) published.add(each);
     }
-    if (!deletions.isOn) return await settleClaims(context, routes, store, published);
+    if (!deletions.isOn) return await settleClaims(search);
     this.#waits ??= await this.#note.load();
-    const search = (keepsCopied: boolean) =>
-      settleClaims(context, routes, store, published, (channel, found, isCopied) => {
-        // A channel with a narrower filter may have taken the topic from another.
-        for (const claim of this.#claims.values()) claim.forget(found.topic);
-        if (isCopied && !keepsCopied) return false;
-        this.#keep(channel, found, isCopied);
-        return true;
-      });
+    let keepsCopied = true;
+    const keeps = (channel: Destination, found: ValueStamp, isCopied: boolean) => {
+      // A channel with a narrower filter may have taken the topic from another.
+      for (const claim of this.#claims.values()) claim.forget(found.topic);
+      if (isCopied && !keepsCopied) return false;
+      this.#keep(channel, found, isCopied);
+      return true;
+    };
     try {
-      await search(true);
+      await settleClaims({ ...search, keeps });
     } catch (error) {
       // There may be room to move the messages, though none to have them twice.
       if (!(error instanceof StorageFailure && error.kind === "full")) throw error;
-      await search(false);
+      keepsCopied = false;
+      await settleClaims({ ...search, keeps });
     } finally {
       const earlier = this.#waits;
       this.#waits = new Map();

@@ -22,14 +22,14 @@ const PAGE = 4_096;
 
 const MOVED_AT_ONCE = 256;
 
-/** Returns true if a claimed message stays in the retained store for now. */
-type KeepsClaimed = (channel: Destination, found: ValueStamp, isCopied: boolean) => boolean;
-
 interface ClaimSearch {
   readonly context: Context;
+  readonly routes: Routes;
   readonly retained: LatestStore;
+  /** The topics that clients publish to meanwhile. Their retained messages are outdated and not moved. */
   readonly published: ReadonlySet<string>;
-  readonly keeps: KeepsClaimed | undefined;
+  /** Returns true if a claimed message stays in the retained store for now. */
+  keeps?(channel: Destination, found: ValueStamp, isCopied: boolean): boolean;
 }
 
 interface ClaimCounts {
@@ -43,19 +43,11 @@ interface ClaimCounts {
  * A topic that has a retained message may now belong to a channel. New publishes go to the channel,
  * so nothing would ever replace the retained message. At startup, this runs before sessions are
  * restored, so that sessions receive the moved messages.
- * @param published the topics that clients publish to while this function runs. Their retained
- *   messages are outdated and are not moved.
  * @throws StorageFailure if a channel has no space. The next start continues with the remaining
  *   messages.
  */
-export async function settleClaims(
-  context: Context,
-  routes: Routes,
-  retained: LatestStore,
-  published: ReadonlySet<string>,
-  keeps?: KeepsClaimed,
-): Promise<void> {
-  const search = { context, retained, published, keeps };
+export async function settleClaims(search: ClaimSearch): Promise<void> {
+  const { context, routes, retained } = search;
   const taken = new Map<Destination, ClaimCounts>();
   const scan = retained.topics([]);
   for (let topics; retained.size() > 0 && (topics = await scan.next(PAGE)).length > 0;) {
@@ -63,7 +55,7 @@ export async function settleClaims(
       if (channel === undefined) continue;
       const counts = taken.getOrInsert(channel, { moved: 0, dropped: 0, past: 0 });
       await take(search, channel, claimed, counts).catch(async (error) => {
-        throw await explained(error, routes, retained, channel);
+        throw await explained(error, search, channel);
       });
     }
   }
@@ -132,27 +124,26 @@ async function take(
     const some = stamps.slice(first, first + MOVED_AT_ONCE);
     const tooOld = new Set<ValueStamp>();
     const moving = new Map<ValueStamp, Message>();
-    for (const [at, found] of isLatest ? some.entries() : []) {
-      if (!found || found.timestamp <= (held[first + at]?.timestamp ?? -1n)) continue;
-      if (mayStay(found) && isLatest && channel.isPast(found)) tooOld.add(found);
-      else {
-        const message = (await retained.get(found.topic))?.message;
-        if (message !== undefined) moving.set(found, asRecord(context, message));
+    if (isLatest) {
+      for (const [at, found] of some.entries()) {
+        const newest = held[first + at]?.timestamp ?? -1n;
+        if (found === undefined || !isLive(found) || found.timestamp <= newest) continue;
+        if (mayStay(found) && channel.isPast(found)) tooOld.add(found);
+        else {
+          const message = (await retained.get(found.topic))?.message;
+          if (message !== undefined) moving.set(found, message);
+        }
       }
+      // No await may stand between this check and the write, or a newer publish could be overwritten.
+      for (const found of moving.keys()) if (!isLive(found)) moving.delete(found);
+      const messages = Array.from(moving.values(), (message) => asRecord(context, message));
+      if (messages.length > 0) await store(channel, messages);
+      counts.past += messages.filter((message) => channel.isPast(message)).length;
     }
-    // No await may stand between this check and the write, or a newer publish could be overwritten.
-    for (const found of moving.keys()) if (!isLive(found)) moving.delete(found);
-    if (isLatest && moving.size > 0) {
-      await store(channel, [...moving.values()]);
-      counts.past += [...moving.keys()].filter((found) => channel.isPast(found)).length;
-    }
-    const gone = some.filter((found) => found !== undefined)
-      .filter((found) =>
-        !(mayStay(found) && keeps!(channel, found, isLatest && !tooOld.has(found)))
-      );
-    if (gone.length > 0) {
-      await retained.removeMany(gone.map(({ topic, offset }) => ({ topic, offset })));
-    }
+    const stays = (found: ValueStamp) =>
+      mayStay(found) && keeps!(channel, found, isLatest && !tooOld.has(found));
+    const gone = some.filter((found) => found !== undefined).filter((found) => !stays(found));
+    await retained.removeMany(gone.map(({ topic, offset }) => ({ topic, offset })));
     counts.moved += moving.size;
     counts.dropped += gone.filter((found) => !moving.has(found)).length;
   }
@@ -187,17 +178,15 @@ async function store(channel: LatestDestination, messages: readonly Message[]): 
 
 async function explained(
   error: unknown,
-  routes: Routes,
-  retained: LatestStore,
+  { routes, retained }: ClaimSearch,
   channel: Destination,
 ): Promise<unknown> {
   if (!isAtBound(error)) return error;
   const values = await count(retained, [], (topic) => routes.holder(topic) === channel);
-  const says = `channel ${JSON.stringify(channel.name)}: its storage provider ` +
-    `${
-      JSON.stringify(channel.provider.name)
-    } has no room for ${values} retained values of topics ` +
-    "that the channel claims; raise the provider's max_bytes, or narrow the channel's filter";
+  const [name, provider] = [channel.name, channel.provider.name].map((it) => JSON.stringify(it));
+  const says = `channel ${name}: its storage provider ${provider} has no room for ${values} ` +
+    "retained values of topics that the channel claims; " +
+    "raise the provider's max_bytes, or narrow the channel's filter";
   return new StorageFailure("full", says, { cause: error });
 }
 
