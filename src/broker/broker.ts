@@ -76,9 +76,8 @@ export class Broker {
   readonly #broadcastLog: BroadcastLog;
   readonly #wills: Wills;
   readonly #deps: LifecycleDependencies;
-  readonly #providers: ReadonlyMap<string, Provider>;
   readonly #sessionProvider: Provider;
-  readonly #retained: LatestStore;
+  readonly retained: LatestStore;
   readonly #channels: Channel[];
   readonly #factory: ChannelFactory;
   readonly channelChanges: ChannelChanges;
@@ -92,11 +91,10 @@ export class Broker {
   private constructor(
     readonly context: Context,
     public configuration: Configuration,
-    providers: ReadonlyMap<string, Provider>,
+    readonly providers: ReadonlyMap<string, Provider>,
     readonly access: AccessControl,
   ) {
     const provider = (name: string): Provider => providers.get(name)!;
-    this.#providers = providers;
     this.former = new FormerChannels(providers, this.channelSettings);
     this.deletions = new DelayedDeletions(context, configuration.storage);
     for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
@@ -118,8 +116,7 @@ export class Broker {
       () => this.#logQueues(),
     );
     const retainedProvider = provider(configuration.retained.storage);
-    const retained = retainedProvider.latest(RETAINED);
-    this.#retained = retained;
+    const retained = this.retained = retainedProvider.latest(RETAINED);
     const homes = new Map<string, Provider>([
       [BROADCAST_LOG, this.#sessionProvider],
       [RETAINED, retainedProvider],
@@ -322,7 +319,7 @@ export class Broker {
     const now = this.context.clock.wall();
     const held = (clientId: string) => this.sessions.get(clientId) !== undefined;
     const maxExpiry = this.sessions.grantedExpiry(Infinity);
-    for (const provider of this.#providers.values()) {
+    for (const provider of this.providers.values()) {
       await provider.sweepPositions(held, now, maxExpiry);
     }
     await this.deletions.lookAtRoom();
@@ -331,7 +328,7 @@ export class Broker {
   }
 
   async #restoreHolds(): Promise<void> {
-    for (const provider of this.#providers.values()) {
+    for (const provider of this.providers.values()) {
       const { kept, abandoned } = await provider.recoverHolds((_channel, { clientId }) =>
         this.sessions.get(clientId) !== undefined
       );
@@ -362,7 +359,7 @@ export class Broker {
     const added = next.channels.filter(({ name }) => !this.channelSettings.has(name));
     this.former.reserve(added);
     if (added.length === 0) return undefined;
-    const provider = (name: string) => this.#providers.get(name)!;
+    const provider = (name: string) => this.providers.get(name)!;
     for (const [name, channels] of Map.groupBy(added, ({ storage }) => storage)) {
       await provider(name).addStores(
         channels.map(({ name, type }) => ({ channel: name, kind: type })),
@@ -415,14 +412,6 @@ export class Broker {
   /** All channels, in no particular order. */
   get channels(): readonly Channel[] {
     return this.#channels;
-  }
-
-  get providers(): ReadonlyMap<string, Provider> {
-    return this.#providers;
-  }
-
-  get retained(): LatestStore {
-    return this.#retained;
   }
 
   get willsWaiting(): number {
@@ -498,7 +487,7 @@ export class Broker {
         storesOf(this.configuration, name).length * SNAPSHOT_FILE_MS;
     // They close side by side, so that no snapshot waits for the disk of another provider.
     await Promise.all(
-      [...this.#providers].map(([name, provider]) =>
+      [...this.providers].map(([name, provider]) =>
         step(`storage ${name}`, () => close(name, provider), closingMs(name, provider))
       ),
     );

@@ -1,4 +1,5 @@
 import type { AppendStore, LatestStore, Provider, QueueStore } from "../storage/contract.ts";
+import type { ValueStamp } from "../storage/contract/latest.ts";
 import type { BorrowedMessage, Message, Offset } from "../storage/record.ts";
 
 export type Destination = AppendDestination | LatestDestination | QueueDestination;
@@ -33,7 +34,7 @@ export interface LatestDestination extends AnyDestination {
   readonly store: LatestStore;
   passOn(message: Message): void;
   deliveryCost(topic: string): number;
-  isPast(message: Message): boolean;
+  isPast(message: Message | ValueStamp): boolean;
   /** Called when a publish deleted a topic that had no value. Such a publish gets no offset. */
   readonly deletedNothing: (message: BorrowedMessage) => void;
 }

@@ -32,62 +32,35 @@ export class ChannelFactory {
   }
 
   place(channels: readonly ChannelConfiguration[]): Placement<Channel>[] {
-    const { context, providers, broadcast } = this;
-    const subscribers = (topic: string) => broadcast.subscribers(topic);
-    const appends = new Map<string, AppendChannel>();
-    const placements: Placement<Channel>[] = [];
-    for (const channel of channels) {
-      if (channel.type !== "append") continue;
-      const home = providers.get(channel.storage)!;
-      const store = home.append(channel.name);
-      store.setMaxBytes(channel.maxBytes);
-      const notes = this.#notes.get(home)!;
-      const made = new AppendChannel(
-        channel.name,
-        store,
-        home,
-        channel,
-        context,
-        subscribers,
-        notes,
-        this.changes,
-      );
-      appends.set(channel.name, made);
-      placements.push({
-        channel: made,
-        filters: channel.filters,
-        deadLetter: channel.deadLetterOf !== undefined,
-      });
+    const made = new Map<string, Channel>();
+    // A queue needs the `append` channel of its dead letters, so those come first.
+    const rank = ({ type }: ChannelConfiguration) => type === "append" ? 0 : 1;
+    return channels.toSorted((one, other) => rank(one) - rank(other)).map((settings) => {
+      const channel = this.#make(settings, made);
+      made.set(settings.name, channel);
+      const deadLetter = settings.type === "append" && settings.deadLetterOf !== undefined;
+      return { channel, filters: settings.filters, deadLetter };
+    });
+  }
+
+  #make(settings: ChannelConfiguration, made: ReadonlyMap<string, Channel>): Channel {
+    const { context, changes } = this;
+    const { name, filters } = settings;
+    const home = this.providers.get(settings.storage)!;
+    if (settings.type === "latest") {
+      const holds = (topic: string) => filters.some((filter) => matches(filter, topic));
+      return new LatestChannel(name, home.latest(name), home, settings, context, holds);
     }
-    for (const channel of channels) {
-      const home = providers.get(channel.storage)!;
-      if (channel.type === "latest") {
-        const made = new LatestChannel(
-          channel.name,
-          home.latest(channel.name),
-          home,
-          channel,
-          context,
-          (topic) => channel.filters.some((filter) => matches(filter, topic)),
-        );
-        placements.push({ channel: made, filters: channel.filters, deadLetter: false });
-      } else if (channel.type === "queue") {
-        const store = home.queue(channel.name);
-        store.setMaxBytes(channel.maxBytes);
-        const unresolved = appends.get(channel.deadLetter)!;
-        const [filter] = channel.filters;
-        const made = new QueueChannel(
-          channel.name,
-          store,
-          home,
-          channel,
-          filter,
-          unresolved,
-          context,
-        );
-        placements.push({ channel: made, filters: channel.filters, deadLetter: false });
-      }
+    if (settings.type === "queue") {
+      const store = home.queue(name);
+      store.setMaxBytes(settings.maxBytes);
+      const unresolved = made.get(settings.deadLetter) as AppendChannel;
+      return new QueueChannel(name, store, home, settings, filters[0], unresolved, context);
     }
-    return placements;
+    const store = home.append(name);
+    store.setMaxBytes(settings.maxBytes);
+    const subscribers = (topic: string) => this.broadcast.subscribers(topic);
+    const notes = this.#notes.get(home)!;
+    return new AppendChannel(name, store, home, settings, context, subscribers, notes, changes);
   }
 }

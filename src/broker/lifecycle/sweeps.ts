@@ -123,17 +123,14 @@ export class Sweeps {
       if (queue.provider.kind === "memory" && maxBytes !== undefined) await queue.sweep(now);
       else if (await queue.moves.sweepAtStart(now, maxBytes)) unfinished.push(queue);
     };
-    await withoutStep(
-      this.deps.context.clock,
-      () => this.ageSweep(this.#isFirst ? atStart : undefined),
-    );
+    const { clock, log } = this.deps.context;
+    await withoutStep(clock, () => this.ageSweep(this.#isFirst ? atStart : undefined));
     if (this.#stopped) return;
     for (const { moves } of unfinished) moves.moveBacklog();
-    this.deps.context.log.info("retention sweeps run", {
+    log.info("retention sweeps run", {
       size_sweep_ms: SIZE_SWEEP_MS,
       age_sweep_ms: this.#ageSweepMs,
     });
-    const { clock } = this.deps.context;
     this.#repeat(SIZE_SWEEP_MS, () => this.sizeSweep());
     this.#repeat(this.#ageSweepMs, () => withoutStep(clock, () => this.ageSweep()));
     this.#repeat(
