@@ -3,7 +3,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import { withoutStep } from "../../platform/time/clock.ts";
 import { AppliedLimits } from "../deletions/applied_limits.ts";
 import type { ClaimedRetained } from "../publishing/claimed_retained.ts";
-import { type SweepDependencies, Sweeps } from "./sweeps.ts";
+import { Sweeps, type SweptParts } from "./sweeps.ts";
 
 /** Makes the channels and the sweeps go by the applied limits. */
 export class Retention {
@@ -14,7 +14,7 @@ export class Retention {
   #isSweeping = false;
 
   constructor(
-    private readonly deps: SweepDependencies,
+    private readonly deps: SweptParts,
     private readonly claimed: ClaimedRetained,
     configuration: Configuration,
   ) {

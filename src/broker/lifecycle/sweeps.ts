@@ -22,7 +22,7 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
 /** An expired message is never delivered, so this sweep only frees its space. */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
 
-export interface SweepDependencies {
+export interface SweptParts {
   readonly context: Context;
   readonly routes: Routes<Channel>;
   readonly retained: LatestStore;
@@ -70,7 +70,7 @@ export class Sweeps {
   #stopped = false;
 
   constructor(
-    private readonly deps: SweepDependencies,
+    private readonly deps: SweptParts,
     configuration: Configuration,
     /** The object that this one replaces after a reload. */
     earlier?: Sweeps,
