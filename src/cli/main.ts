@@ -238,6 +238,7 @@ async function checkConfig(
     on.stderr(loaded.findings);
     return REFUSED;
   }
+  warnOfUnreadFile(file, on, "check it, write --check-config");
   const { settings, harmless = "" } = loaded;
   const findings = harmless + loaded.findings;
   const good = findings === "";
@@ -378,11 +379,7 @@ async function run(
     for (const sentence of wideTableWarnings(loaded.configuration)) {
       on.stderr(`warning: ${sentence}\n`);
     }
-    if (file === NO_FILE && isReadable(CONFIGURATION_FILE, on)) {
-      on.stderr(
-        `warning: ${CONFIGURATION_FILE} is not read; to use it, add -c ${CONFIGURATION_FILE}\n`,
-      );
-    }
+    warnOfUnreadFile(file, on);
     try {
       return await on.start(loaded.configuration, loaded.credentials, loaded.settings, readyFile);
     } catch (thrown) {
@@ -408,6 +405,11 @@ async function run(
     error: hidePasswords(error),
   });
   return REFUSED;
+}
+
+function warnOfUnreadFile(file: string, on: Dependencies, remedy = "use it, add -c"): void {
+  if (file !== NO_FILE || !isReadable(CONFIGURATION_FILE, on)) return;
+  on.stderr(`warning: ${CONFIGURATION_FILE} is not read; to ${remedy} ${CONFIGURATION_FILE}\n`);
 }
 
 function isReadable(file: string, on: Dependencies): boolean {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { FLAGS, helpText } from "../../src/cli/flags.ts";
 import { configurationText, temporaryPlace } from "../support/broker_process.ts";
+import { FirstHour } from "../support/first_hour.ts";
 import { listening } from "../support/listening.ts";
 import { freePort } from "../support/ports.ts";
 import { linkExecutable, ShellBroker, typed } from "../support/shell_broker.ts";
@@ -123,4 +124,16 @@ Deno.test("each command has a help with examples that are valid command lines", 
   }
   assert.equal(readArguments(["--passwd", "add", "f", "u", "--help"]).password, "--help");
   assert.match(readArguments(["-p"]).refusal, /--port has no value/);
+});
+
+Deno.test("a check without a file's name warns of the saguin.yaml that it does not read", async () => {
+  await using hour = new FirstHour();
+  const command = "env SAGUIN_DEFAULTS=2027 ./saguin --check-config";
+  assert.doesNotMatch(await hour.type(command), /saguin.yaml is not read/);
+  hour.write("saguin.yaml", "channels: {log: {type: apend}}\n");
+  assert.match(
+    await hour.type(command),
+    /^warning: saguin.yaml is not read; to check it, write --check-config saguin.yaml$/m,
+  );
+  assert.doesNotMatch(await hour.type(`${command} saguin.yaml`, 1), /is not read/);
 });
