@@ -6,7 +6,10 @@ copy_ca_to_backups() {
   if [ "$NEW_BACKUP_FOLDER" = yes ]; then ca_backups=$BACKUP_DIR_NOW; else ca_backups=$BACKUP_DIR; fi
   if [ ! -d "$ca_backups" ]; then
     warn "the backup folder $ca_backups is missing, so the CA was not copied there. Is its disk mounted?"
-  elif ! copy_ca_into "$(realpath "$ca_backups")"; then
+  elif ! ca_place=$(follow_own_links "$ca_backups"); then
+    warn "$ca_place is a link that others may have made, so the CA was not copied to the backups." \
+      "If it leads to the right folder, name that one with --backup-dir."
+  elif ! copy_ca_into "$ca_place"; then
     warn "the CA was not copied to $ca_backups/ca. Keep copies of $ETC/ca.pem and $ETC/ca.key yourself."
   fi
 }

@@ -30,7 +30,10 @@ is_sites_backup_dir() { [ "$SITE" = ours ] && [ "$1" = "$(site_fact backup_dir)"
 
 # Sets the four variables above, and backup_fault if the folder will not do.
 locate_backup_folder() {
-  BACKUP_DIR_NOW=$(realpath -m -- "$1")
+  if ! BACKUP_DIR_NOW=$(follow_own_links "$1"); then
+    backup_fault="it is a link that others may have made. If it leads to the right folder, name that one"
+    return 0
+  fi
   # Looking into the folder triggers an automount.
   ls "$BACKUP_DIR_NOW/" >/dev/null 2>&1 || true
   BACKUP_MOUNT_NOW=$(mount_point_of "$BACKUP_DIR_NOW")
@@ -112,7 +115,7 @@ is_free_for_backups() {
   exists "$1" || return 0
   if [ -L "$1" ] || [ ! -d "$1" ] || mountpoint -q "$1"; then return 1; fi
   if is_sites_backup_dir "$(lasting_path "$1")"; then return 0; fi
-  if [ "$(lasting_path "$1")" = "$(backup_dir_of_drop_in)" ]; then
+  if is_named_by_drop_in "$(lasting_path "$1")"; then
     # An interrupted run has made the folder, or else a site that was removed.
     if holds_backups "$1"; then return 1; fi
   else
@@ -125,7 +128,7 @@ holds_backups() { [ -n "$(find "$1" -maxdepth 1 -name '*-[0-9]*-[0-9]*T[0-9]*Z.d
 
 make_backup_folder() {
   # The drop-in comes first, since it tells a repeated run that the folder is this site's.
-  write_backup_drop_in
+  draft_backup_drop_in
   mkdir -p "$BACKUP_MOUNT" "$BACKUP_DIR_NOW" || die "cannot make the backup folder $BACKUP_DIR_NOW"
   if ! lacks_modes "$BACKUP_MOUNT_NOW"; then
     (enter_without_links "$BACKUP_DIR_NOW" && chown "$SERVICE_USER:$SERVICE_USER" . && chmod 0750 .) ||
@@ -136,23 +139,21 @@ make_backup_folder() {
 
   BACKUP_READY=yes
   # shellcheck disable=SC2016 # The inner shell expands it.
-  if ! backup_fault=$(as_service_user sh -c 'ls "$1" >/dev/null && echo test >"$1/.test" && rm "$1/.test"' \
+  if ! backup_fault=$(as_service_user sh -c \
+    'ls "$1" >/dev/null && file=$(mktemp "$1/.test-XXXXXX") && echo test >"$file" && rm "$file"' \
     sh "$BACKUP_DIR" 2>&1); then
     BACKUP_READY=no
     lacks_modes "$BACKUP_MOUNT_NOW" || [ "$BACKUP_MOUNT" != "$BACKUP_MOUNT_NOW" ] ||
       die "the user $SERVICE_USER cannot write to the backup folder $BACKUP_DIR:" "$backup_fault"
   fi
-  mount_backup_disk_when_plugged
+  if [ "$SITE" = new ]; then switch_backup_folder; fi
   note_backup_limits
   note_backup_mounting
 }
 
-# Root works in the current folder from then on, which another user cannot swap for a link.
-enter_without_links() { cd -P "$1" && [ "$(pwd -P)" = "$1" ]; }
-
 note_backup_limits() {
-  if [ "$(mounted FSTYPE "$BACKUP_MOUNT_NOW")" = tmpfs ]; then
-    note "" "The backups in $BACKUP_DIR are in memory, and do not survive a reboot."
+  if is_in_memory "$BACKUP_DIR_NOW"; then
+    note_memory backups "$BACKUP_DIR" "$BACKUP_DIR_NOW"
   else
     case $(disk_of "$BACKUP_DIR_NOW") in "$(disk_of /)" | "$(disk_of "$DATA")")
       note "" "The backups in $BACKUP_DIR are on this machine's own card or disk, and do not survive it." \

@@ -2,16 +2,31 @@
 # What systemd must know of the backup folder. The service never depends on the disk's mount, so it starts
 # without the disk and outlives it. A later mount reaches its sandbox without a restart.
 
-backup_dir_of_drop_in() {
-  [ ! -e "$DROP_INS/backups.conf" ] || sed -n 's/^# Backups go to "\(.*\)"\.$/\1/p' "$DROP_INS/backups.conf"
+# names_backup_folder DROP-IN FOLDER
+names_backup_folder() { grep -qsxF "# Backups go to \"$2\"." "$1"; }
+
+is_named_by_drop_in() {
+  names_backup_folder "$DROP_INS/backups.conf" "$1" || names_backup_folder "$DROP_INS/backups.conf.draft" "$1"
 }
 
-write_backup_drop_in() {
-  backup_drop_in >"$WORK/backups.conf"
-  if cmp -s "$WORK/backups.conf" "$DROP_INS/backups.conf"; then return; fi
+# systemd ignores the draft, so a site keeps its working folder if the new one fails.
+draft_backup_drop_in() {
   mkdir -p "$DROP_INS"
-  write_file "$DROP_INS/backups.conf" root:root 0644 <"$WORK/backups.conf"
-  RESTART=yes
+  backup_drop_in >"$WORK/backups.conf"
+  write_file "$DROP_INS/backups.conf.draft" root:root 0644 <"$WORK/backups.conf"
+}
+
+# Puts the draft in force once the configuration names its folder, which a killed run may have left undone.
+switch_backup_folder() {
+  backup_draft=$DROP_INS/backups.conf.draft
+  [ -e "$backup_draft" ] || return 0
+  if [ "$NEW_BACKUP_FOLDER" = yes ]; then mount_backup_disk_when_plugged; fi
+  if names_backup_folder "$backup_draft" "$BACKUP_DIR" && ! cmp -s "$backup_draft" "$DROP_INS/backups.conf"; then
+    mv -fT "$backup_draft" "$DROP_INS/backups.conf"
+    sync "$DROP_INS"
+    RESTART=yes
+  fi
+  rm -f "$backup_draft"
 }
 
 backup_drop_in() (

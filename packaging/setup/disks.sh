@@ -31,6 +31,19 @@ disk_of() (
   say "${disk:-$(stat -c %d "$point")}"
 )
 
+# Whether a reboot loses what is written there. An overlay writes to its upper folder.
+is_in_memory() (
+  point=$(mount_point_of "$1")
+  case $(mounted FSTYPE "$point") in tmpfs | ramfs) exit 0 ;; overlay) ;; *) exit 1 ;; esac
+  upper=$(mounted OPTIONS "$point" | tr , '\n' | sed -n 's/^upperdir=//p')
+  [ -n "$upper" ] || exit 1
+  case $(stat -f -c %T "$upper" 2>/dev/null) in tmpfs | ramfs) exit 0 ;; '' | overlay*) ;; *) exit 1 ;; esac
+  # The initramfs of an older Raspberry Pi OS hides that folder, and so does a container. The overlay
+  # still shows its sizes: a tmpfs fits into memory, and keeps no blocks for root.
+  stat -f -c '%b %S %f %a' "$point" | awk -v memory="$(awk '/^MemTotal:/ { print $2 }' /proc/meminfo)" '
+    { exit !($1 * $2 <= memory * 1024 && $3 == $4) }'
+)
+
 # Whether the options of this mount decide who may read its files. fuseblk is NTFS or exFAT.
 lacks_modes() {
   case $(mounted FSTYPE "$1") in vfat | msdos | exfat | ntfs | ntfs3 | fuseblk | cifs | smb3) ;; *) return 1 ;; esac

@@ -17,6 +17,34 @@ machine_addresses() {
   }' /proc/net/if_inet6
 }
 
+# Prints the IPv4 addresses, first those of the default route's interface. No device reaches the networks
+# that containers and virtual machines have inside this one, so those are left out.
+addresses_for_devices() {
+  machine_addresses | awk '
+    # The kernel prints an address of a route in hex, with its last byte first.
+    function digit(hex, at) { return index("0123456789ABCDEF", substr(hex, at, 1)) - 1 }
+    function byte(hex, i) { return 16 * digit(hex, 9 - 2 * i) + digit(hex, 10 - 2 * i) }
+    function interface_of(address,    bytes, route, i) {
+      split(address, bytes, ".")
+      for (route = 1; route <= routes; route++) {
+        for (i = 1; i <= 4 && bytes[i] - bytes[i] % (256 - byte(mask[route], i)) == byte(network[route], i); i++) continue
+        if (i > 4) return interface[route]
+      }
+    }
+    BEGIN {
+      while ((getline <"/proc/net/route") > 0) {
+        if ($8 == "00000000") is_default[$1] = 1
+        else if ($3 == "00000000") { interface[++routes] = $1; network[routes] = $2; mask[routes] = $8 }
+      }
+    }
+    /:/ { next }
+    { name = interface_of($0) }
+    name in is_default { print; next }
+    name ~ /^(docker|podman|cni|flannel|virbr|lxcbr|lxdbr|incusbr|hassio)/ { next }
+    name !~ /^br-[0-9a-f]+$/ || length(name) != 15 { others = others $0 "\n" }
+    END { printf "%s", others }'
+}
+
 # Prints them all as the alternative names of a certificate.
 machine_names() (
   host=$(uname -n)

@@ -10,6 +10,7 @@ CALLED_IN=$(pwd -P)
 cd /
 
 define_paths
+[ "${1-}" = --help ] || require_coreutils
 read_flags "$@"
 begin_run
 read_unit
@@ -51,6 +52,7 @@ if [ "$SITE" != new ] && { [ -z "$UNIT_FILE" ] || [ "$INSTALL" = first ]; }; the
 fi
 install_program
 if [ "$SITE" != other ]; then make_site; fi
+if [ "$SITE" != other ]; then switch_backup_folder; fi
 read_unit
 check_site
 if [ -e "$PENDING/back-up" ]; then back_up_for_upgrade; fi

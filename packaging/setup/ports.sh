@@ -5,8 +5,10 @@
 require_ports() (
   for port in $1; do
     for inode in $(listening_inodes "$port"); do
-      # Processes end while find looks at them.
-      pid=$(find /proc/[0-9]*/fd -lname "socket:\[$inode\]" 2>/dev/null | cut -d / -f 3 | sort -n | tail -n 1)
+      # Processes end while ls looks at them.
+      # shellcheck disable=SC2012 # BusyBox's find cannot match the target of a link.
+      pid=$(ls -l /proc/[0-9]*/fd 2>/dev/null | awk -F / -v socket="socket:[$inode]" '
+        /^\/proc\// { pid = $3 } index($0, socket) { print pid }' | sort -n | tail -n 1)
       if [ -z "$pid" ]; then
         listening_inodes "$port" | grep -qx "$inode" || continue
         die "a program outside this system has port $port, so nothing was changed"

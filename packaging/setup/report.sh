@@ -12,15 +12,31 @@ report() {
     inspect_site
     report_site
   fi
+  # An overlay is usually switched on after the first run, so every run looks.
+  note_if_in_memory data "$DATA"
+  note_if_in_memory backups "${BACKUP_DIR:-$(site_fact backup_dir)}"
   if [ -s "$WORK/notes" ]; then say "" | cat -s - "$WORK/notes"; fi
   if [ -e "$PENDING/moved" ]; then cat "$PENDING/moved"; fi
 }
 
+# note_if_in_memory WHAT FOLDER
+note_if_in_memory() {
+  if [ -d "$2" ] && is_in_memory "$(realpath "$2")"; then note_memory "$1" "$2" "$(realpath "$2")"; fi
+}
+
+# note_memory WHAT FOLDER PLACE-NOW
+note_memory() (
+  sentence="The $1 in $2 are in memory, and do not survive a reboot."
+  if grep -qsxF "$sentence" "$WORK/notes"; then exit; fi
+  note "" "$sentence"
+  [ "$(mounted FSTYPE "$(mount_point_of "$3")")" != overlay ] ||
+    note "An overlay covers that folder. On Raspberry Pi OS, switch it off with raspi-config, reboot, and run the setup again."
+)
+
 report_line() { printf '  %-14s %s\n' "$1" "$2"; }
 
 report_addresses() (
-  # A machine with containers has many addresses, of which devices use none.
-  everywhere="$(uname -n) $(machine_addresses | awk '!/:/ && ++count <= 3')"
+  everywhere="$(uname -n) $(addresses_for_devices)"
   while read -r protocol security port hosts; do
     case $hosts in '' | 0.0.0.0 | ::) hosts=$everywhere ;; esac
     case $protocol-$security in

@@ -1,8 +1,14 @@
 # shellcheck shell=sh
 # What a run needs of the machine, its lock, and what it leaves behind if it is interrupted.
 
+require_coreutils() {
+  { realpath -ms / && cat -s /dev/null && sort -CV /dev/null; } >/dev/null 2>&1 ||
+    die "this machine's realpath, cat or sort is a smaller one, such as BusyBox's, so nothing was changed." \
+      "Install coreutils, and run the setup again."
+}
+
 begin_run() {
-  if [ ! -d /run/systemd/system ] || ! has systemctl; then
+  if [ ! -d /run/systemd/system ] || ! (unset -f systemctl && has systemctl); then
     die "this machine does not run systemd, so nothing was changed." \
       "saguin --init FOLDER writes a broker with logins, which you can start in another way."
   fi
@@ -16,9 +22,10 @@ begin_run() {
   # It exists from the first change until the report, and holds the passwords that are not yet shown.
   PENDING=/var/lib/saguin-setup
   MOVE=$PENDING/move
-  STAGE=/usr/lib/saguin-setup.tmp
+  # SELinux denies a service the memory for compiled code if its executable lies in /usr/lib.
+  STAGE=/usr/libexec/saguin-setup.tmp
   CHECK_UNIT=/run/systemd/system/saguin-check.service
-  RESTART=no RELOAD=no IS_CHANGING=no IS_MOVING=no IS_UNINTERRUPTED=no
+  RESTART=no RELOAD=no IS_CHANGING=no IS_MOVING=no IS_UNINTERRUPTED=no WAS_INTERRUPTED=no NEW_EXECUTABLE=
   # An interrupted run may have changed files that the running broker has not read.
   if [ -d "$PENDING" ]; then RESTART=yes; fi
   remove_temporary_files
@@ -29,7 +36,7 @@ begin_run() {
 }
 
 allow_signals() {
-  trap 'exit 1' HUP INT QUIT TERM PIPE
+  trap 'WAS_INTERRUPTED=yes; exit 1' HUP INT QUIT TERM PIPE
   trap - TSTP
 }
 
@@ -44,7 +51,6 @@ uninterrupted() {
   begin_uninterrupted
   "$@" </dev/null
   end_uninterrupted
-  allow_signals
 }
 
 begin_uninterrupted() {
@@ -63,6 +69,9 @@ begin_uninterrupted() {
   fi
 }
 
+# Whatever it starts must not hold on to the output that a section has put aside.
+systemctl() { command systemctl "$@" 7>&- 8>&-; }
+
 # A relay shows what it reads from a new pipe, and goes on reading when nothing can be shown any more.
 start_relay() {
   rm -f "$run_pipe"
@@ -72,10 +81,13 @@ start_relay() {
 }
 
 end_uninterrupted() {
+  [ "$IS_UNINTERRUPTED" = yes ] || return 0
   exec >&7 2>&8 7>&- 8>&-
   rm -f "$run_pipe"
-  for run_relay in $run_relays; do wait "$run_relay" || :; done
+  # The wait is bounded, since a terminal may stall, and bash keeps the pipe open after some exits.
+  for run_relay in $run_relays; do timeout 10 tail -s 0.02 --pid="$run_relay" -f /dev/null || :; done
   IS_UNINTERRUPTED=no
+  allow_signals
 }
 
 begin_changes() {
@@ -96,7 +108,8 @@ remove_temporary_files() {
     rm -f "$CHECK_UNIT"
     systemctl daemon-reload
   fi
-  rm -rf "$WORK" "$STAGE"
+  # A killed run of 0.8.0 has left its stage in /usr/lib.
+  rm -rf "$WORK" "$STAGE" /usr/lib/saguin-setup.tmp ${NEW_EXECUTABLE:+"$NEW_EXECUTABLE"}
 }
 
 # A second Ctrl-C, or the terminal whose loss has ended the run, must not end this too.

@@ -244,7 +244,7 @@ make_logins() {
 write_included_files() {
   fact included "$WORK/draft" >"$WORK/included"
   while read -r site_number site_file; do
-    site_file=$(readlink -f "$site_file")
+    site_file=$(follow_own_links "$site_file") || die "$site_file is a link that others may have made, so it is not written"
     write_file "$site_file" "$(stat -c %u:%g "$site_file")" "$(stat -c %a "$site_file")" <"$WORK/saguin.yaml.$site_number"
     RESTART=yes
   done <"$WORK/included"

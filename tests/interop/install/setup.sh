@@ -3,4 +3,4 @@
 set -eu
 cd "$(dirname "$0")/../../.."
 
-tests/support/debian_packages.sh shellcheck iproute2 openssl adduser curl python3 mosquitto mosquitto-clients
+tests/support/debian_packages.sh shellcheck iproute2 openssl adduser curl python3 busybox mosquitto mosquitto-clients

@@ -22,8 +22,8 @@ exec "/usr/bin/\${0##*/}" "$@"
 `;
 
 /** Types the command without interrupting it, and returns its steps and what the terminal showed. */
-export function onTerminal(machine: Machine, command: string) {
-  return type(machine, command, "close", "");
+export function onTerminal(machine: Machine, command: string, programs = PROGRAMS) {
+  return type(machine, command, "close", "", programs);
 }
 
 /** Interrupts the command just before that step. It returns what was shown, once the setup has ended. */
@@ -32,19 +32,26 @@ export async function interruptAt(
   command: string,
   how: Interruption,
   step: string,
+  programs = PROGRAMS,
 ): Promise<string> {
-  const { steps, said } = await type(machine, command, how, step);
+  const { steps, said } = await type(machine, command, how, step, programs);
   assert.ok(steps.includes(step), `no step "${step}" among:\n${steps.join("\n")}\n${said}`);
   return said;
 }
 
-async function type(machine: Machine, command: string, how: Interruption, step: string) {
+async function type(
+  machine: Machine,
+  command: string,
+  how: Interruption,
+  step: string,
+  programs: string[],
+) {
   await machine.run("rm -rf /run/terminal; mkdir /run/terminal; touch /run/terminal/steps");
   machine.write("/run/terminal/chosen", step);
-  for (const name of PROGRAMS) machine.write(`/usr/local/bin/${name}`, GATE, 0o755);
+  for (const name of programs) machine.write(`/usr/local/bin/${name}`, GATE, 0o755);
   const said = await machine.run(
     `ON_TERMINAL=yes python3 -B "$1/tests/packaging/setup/terminal.py" "$2" "$3"
-    flock /run/saguin-setup.lock true; cd /usr/local/bin; rm ${PROGRAMS.join(" ")}`,
+    flock /run/saguin-setup.lock true; cd /usr/local/bin; rm ${programs.join(" ")}`,
     CLONE,
     how,
     command,
