@@ -58,7 +58,10 @@ check_site
 if [ -e "$PENDING/back-up" ]; then back_up_for_upgrade; fi
 if [ -e "$PENDING/enable" ]; then systemctl --quiet enable saguin.service; fi
 start_service
+# For a site in use, install_program has begun this section.
+end_uninterrupted
 await_health
+finish_upgrade
 # A power cut must not take what the report promises.
 sync -f /etc/systemd/system
 report

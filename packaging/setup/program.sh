@@ -57,12 +57,15 @@ stage_executable() {
 prepare_upgrade() {
   say "Checking the site with saguin $VERSION, and making a backup."
   in_service check || die_of_step "saguin $VERSION would not start on this site, so nothing was upgraded"
-  note "Upgraded from $OLD_VERSION to $VERSION."
+  plan_going_back
   back_up_for_upgrade
 }
 
 back_up_for_upgrade() {
   in_service backup || die_of_step "there is no backup, so nothing was upgraded"
+  grep -e '^backup ' -e '^database ' "$WORK/said" >"$WORK/backups" || :
+  # Without a unit, the backup could only be made after the executable was replaced.
+  if [ -e "$PENDING/back-up" ] && [ "$SAGUIN" = "$EXECUTABLE" ]; then keep_backup_names; fi
   rm -f "$PENDING/back-up"
   # If the new broker fails to start, there is no report.
   fact backup "$WORK/said" | while IFS= read -r program_backup; do
@@ -71,6 +74,9 @@ back_up_for_upgrade() {
 }
 
 install_program() {
+  prepare_executable
+  # The broker of a site in use serves until its restart, and must not be left with half of the changes.
+  if [ "$SITE" != new ]; then begin_uninterrupted; fi
   if [ -z "$UNIT_FILE" ] && ! is_packaged "$EXECUTABLE"; then
     mkdir -p "${ARCHIVE_MARK%/*}"
     say "saguin-setup has installed the executable and the unit." | write_file $ARCHIVE_MARK root:root 644
@@ -82,10 +88,7 @@ install_program() {
   fi
   if [ "$INSTALL" != none ]; then install_executable; fi
   if [ -z "$UNIT_FILE" ] || [ "$SITE" = new ]; then make_user_and_folders; fi
-  if [ -n "$ARCHIVE" ] && [ "$EXECUTABLE" = /usr/bin/saguin ] && ! is_packaged "$EXECUTABLE"; then
-    # The portable file unpacks for all users here, as it does in the package.
-    SAGUIN_CACHE=/usr/lib/saguin "$EXECUTABLE" --version >/dev/null ||
-      warn "nothing is unpacked in /usr/lib/saguin; the service unpacks into its own cache"
+  if is_archives_own; then
     install_copy "$SCRIPT" /usr/sbin/saguin-setup 755
     install_copy "$ARCHIVE/cgroup.sh" /usr/share/saguin/cgroup.sh 644
     # A unit that somebody has put there by hand stays.
@@ -96,18 +99,36 @@ install_program() {
     note "The command saguin is $program_found, which differs from the service's $EXECUTABLE."
 }
 
+# Succeeds if the script, the unit and /usr/lib/saguin are this run's to install.
+is_archives_own() { [ -n "$ARCHIVE" ] && [ "$EXECUTABLE" = /usr/bin/saguin ] && ! is_packaged "$EXECUTABLE"; }
+
+# Does the slow part of the installation. A running broker keeps its own files, and a full disk stops none.
+prepare_executable() {
+  if [ "$INSTALL" != none ]; then
+    say "Installing saguin $VERSION as $EXECUTABLE."
+    NEW_EXECUTABLE=$EXECUTABLE.new
+    write_file "$NEW_EXECUTABLE" root:root 755 <"$SAGUIN"
+    unset SAGUIN_CACHE
+    rm -rf "$STAGE"
+  fi
+  is_archives_own || return 0
+  # The portable file unpacks for all users here, as it does in the package. Each version has its own folders.
+  SAGUIN_CACHE=/usr/lib/saguin "${NEW_EXECUTABLE:-$EXECUTABLE}" --version >/dev/null ||
+    warn "nothing is unpacked in /usr/lib/saguin; the service unpacks into its own cache"
+}
+
 install_executable() {
-  say "Installing saguin $VERSION as $EXECUTABLE."
-  # The copy comes first, so that a full disk stops no broker.
-  write_file "$EXECUTABLE.new" root:root 755 <"$SAGUIN"
-  # A running broker may still load parts of what it was unpacked from.
-  if [ -n "$UNIT_FILE" ]; then systemctl stop saguin.service; fi
-  if [ "$EXECUTABLE" = /usr/bin/saguin ]; then rm -rf /usr/lib/saguin; fi
-  mv -fT "$EXECUTABLE.new" "$EXECUTABLE"
+  if [ "$INSTALL" = upgrade ] && [ "$SITE" != new ]; then
+    set -- "$EXECUTABLE"
+    if is_archives_own; then
+      set -- "$@" /usr/sbin/saguin-setup /usr/share/saguin/cgroup.sh
+      [ ! -e $ARCHIVE_MARK ] || set -- "$@" /usr/lib/systemd/system/saguin.service
+    fi
+    keep_previous "$@"
+  fi
+  mv -fT "$NEW_EXECUTABLE" "$EXECUTABLE"
   sync "${EXECUTABLE%/*}"
   SAGUIN=$EXECUTABLE RESTART=yes
-  unset SAGUIN_CACHE
-  rm -rf "$STAGE"
 }
 
 # install_copy FROM TO MODE

@@ -120,5 +120,9 @@ end_run() {
   if [ "$IS_CHANGING" = yes ]; then
     say "The setup is not finished. Run the same command again, which also shows any new passwords." >&2
   fi
+  if [ "$WAS_INTERRUPTED ${ONLY_CHECK-}" = "no no" ] && is_upgrading; then
+    say_way_back >&2
+    if [ "$IS_CHANGING" = yes ]; then : >"$PENDING/upgrade-failed"; fi
+  fi
   end_uninterrupted
 }

@@ -38,7 +38,7 @@ export async function backUpForUpgrade(
     Deno.mkdirSync(folder, { recursive: true, mode: 0o700 });
     const to = `${folder}/${encodeURIComponent(name)}-${fileTime(Date.now())}.db`;
     if (await backupCommand({ kind: "backup", from: filePath, to }, on) !== 0) return false;
-    on.stdout(`backup ${to}\n`);
+    on.stdout(`backup ${to}\ndatabase ${filePath}\n`);
   }
   return true;
 }
