@@ -204,8 +204,16 @@ export class Client {
       const arrival = { at: this.now(), qos, dup, retain, identifiers };
       arrivals.set(number, [...arrivals.get(number) ?? [], arrival]);
     }
-    if (qos === 2) this.#unreleased.add(packetId);
-    if (qos > 0) this.#hold(() => qos === 1 ? peer.puback(packetId) : peer.pubrec(packetId));
+    if (qos === 1) {
+      return this.#hold(() => {
+        this.journal.finished.add(number);
+        peer.puback(packetId);
+      });
+    }
+    this.journal.finished.add(number);
+    if (qos === 0) return;
+    this.#unreleased.add(packetId);
+    this.#hold(() => peer.pubrec(packetId));
   }
 
   #hold(send: () => void): void {

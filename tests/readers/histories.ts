@@ -46,7 +46,7 @@ export type Step =
   | { do: "repeat"; who: number; change: Partial<Filter>; singly: boolean; wait: Wait }
   | { do: "unsubscribe"; who: number; which: "all" | "oldest" | "newest"; wait: Wait }
   | { do: "acknowledge"; who: number; which: "all" | "oldest" | "newest"; wait: Wait }
-  | { do: "connect" | "disconnect" | "catch up"; who: number }
+  | { do: "connect" | "disconnect" | "stop acknowledging" | "catch up"; who: number }
   | { do: "cut"; who: number; turns: number }
   | { do: "pass"; seconds: number }
   | { do: "kill"; turns: number; downSeconds: number };
@@ -121,11 +121,29 @@ export const readers: fc.Arbitrary<ReaderOptions> = fc.record({
   acknowledges: of("at once", "late", "in batches"),
 });
 
+/**
+ * A reader acknowledges nothing, its position is stored between two SUBSCRIBEs, and the broker is killed.
+ * Single steps hardly ever fall into this order.
+ */
+const killedReplay = fc.tuple(who, publish, subscribe, subscribe, fc.array(steps, { maxLength: 1 }))
+  .map(([who, stored, first, second, further]) =>
+    [
+      { ...stored, by: null, topics: TOPICS },
+      { do: "stop acknowledging", who },
+      { ...first, who },
+      { do: "pass", seconds: 1 },
+      { ...second, who },
+      ...further,
+      { do: "pass", seconds: 1 },
+      { do: "kill", turns: 0, downSeconds: 0 },
+    ] as Step[]
+  );
+
 export const histories: fc.Arbitrary<History> = fc.noBias(fc.record({
   start: of("floor", "floor", "tail"),
   readers: fc.array(readers, { minLength: 1, maxLength: 2 }),
   steps: fc.tuple(
-    fc.array(publish, { maxLength: 2 }),
+    fc.oneof(fc.array(publish, { maxLength: 2 }), killedReplay),
     fc.array(steps, { maxLength: 40, size: "max" }),
   ).map((parts) => parts.flat()),
 }));

@@ -55,6 +55,8 @@ export class Journal {
   readonly subscriptions: Subscription[] = [];
   /** By the message's number, in the order of first arrival. */
   readonly arrivals = new Map<number, Arrival[]>();
+  /** The messages that need not come again. One at QoS 1 counts once the client has acknowledged it. */
+  readonly finished = new Set<number>();
   /** When the reader had had nothing to acknowledge for a second or more. */
   readonly idle: Moment[] = [];
   #beginning!: Beginning;

@@ -118,6 +118,9 @@ export class Play {
         for (const client of pair) client.cut();
         return;
       }
+      case "stop acknowledging":
+        for (const client of this.#pair(step.who)) client.acknowledges = "late";
+        return;
       case "catch up":
         return await this.#catchUp(step.who);
       case "pass":
@@ -191,8 +194,8 @@ export class Play {
     const rules = this.#rules(who);
     if (!this.#simulated || rules.reader.acknowledges !== "in batches") return;
     await this.#wait("rest", await this.#online(this.#pair(who)));
-    if (rules.missing() !== undefined) await this.broker.pass(65_000);
-    const missing = rules.missing();
+    if (rules.missing("arrivals") !== undefined) await this.broker.pass(65_000);
+    const missing = rules.missing("arrivals");
     if (missing === undefined) return;
     this.trace.push("after 65 seconds, the incomplete batch is acknowledged");
     await this.#catchUp(who);

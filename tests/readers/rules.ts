@@ -66,14 +66,15 @@ export class ReaderRules {
     });
   }
 
-  missing(): Violation | undefined {
+  /** @param had is what counts as received */
+  missing(had: "arrivals" | "finished" = "finished"): Violation | undefined {
     const { reader, twin } = this;
     // Without this check, a twin that gets nothing would excuse everything.
     const lost = twin.side.messages.find((message) =>
       !twin.journal.arrivals.has(message.number) && stayedSubscribed(twin, message)
     );
     if (lost !== undefined) return this.#violation("missing without a channel", lost);
-    const owed = this.owed().find(({ message }) => !reader.journal.arrivals.has(message.number));
+    const owed = this.owed().find(({ message }) => !reader.journal[had].has(message.number));
     return owed && this.#violation(`missing (${owed.reason})`, owed.message);
   }
 
