@@ -512,6 +512,10 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
    * The number of unsent bytes. A closing connection returns Infinity, so that it gets no more
    * messages. Otherwise a QoS 0 message would count as delivered but never be sent.
    */
+  get pausedMs(): number {
+    return this.input.pausedMs;
+  }
+
   get buffered(): number {
     return this.#state === "connected" ? this.output.buffered : Infinity;
   }

@@ -70,6 +70,8 @@ export class PacketInput {
   #readHadBatch = false;
   #readWasLeftToAnswers = false;
   readonly #backlog: InputBacklog;
+  #pausedMs = 0;
+  #pausedAt: number | undefined;
   /** Called once, when bytes arrive after everything that the client had sent was read. */
   afterPause: (() => void) | undefined;
 
@@ -84,6 +86,17 @@ export class PacketInput {
       maximumPacketSize: context.limits.maxMessageSize,
       maximumConnectSize: context.limits.maxConnectSize,
     });
+  }
+
+  /** The time in which the connection was not read, because the broker had work to finish first. */
+  get pausedMs(): number {
+    if (this.#pausedAt === undefined) return this.#pausedMs;
+    return this.#pausedMs + this.context.clock.monotonic() - this.#pausedAt;
+  }
+
+  #endPause(): void {
+    this.#pausedMs = this.pausedMs;
+    this.#pausedAt = undefined;
   }
 
   read(): void {
@@ -208,8 +221,10 @@ export class PacketInput {
   async #decodeAfter(restMs: number, count: number): Promise<void> {
     const { pacing } = this.handler;
     this.#backlog.paused();
+    this.#pausedAt = this.context.clock.monotonic();
     pacing.busy = pacing.rest(restMs);
     await pacing.untilReady();
+    this.#endPause();
     // Connections that are closed for lack of memory must not enlarge their buffers any more.
     return this.handler.reading ? this.#decode(count) : this.#ended();
   }
@@ -230,6 +245,7 @@ export class PacketInput {
   async #decodeRest(count: number, carried: number, turn: number): Promise<void> {
     const { handler, handler: { pacing }, context: { clock } } = this;
     const decoder = this.#decoder;
+    this.#pausedAt = turn;
     while (handler.reading) {
       if (pacing.mustWait) {
         this.#backlog.paused();
@@ -248,6 +264,7 @@ export class PacketInput {
         : decoder.resume(this.#onPacket);
       if (fault !== undefined) return this.#ended(fault);
     }
+    this.#endPause();
     return this.#readOn(count, carried);
   }
 

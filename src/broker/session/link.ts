@@ -49,6 +49,8 @@ export interface ClientLink {
   readonly buffered: number;
   /** False once the connection is closing or lost. */
   readonly open?: boolean;
+  /** For how long the broker has kept the client's packets waiting, in all. */
+  readonly pausedMs?: number;
   traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet exceeds the client's

@@ -36,12 +36,8 @@ export class AddedFilters {
   #warned: Set<string> | undefined;
 
   constructor(private readonly cursor: SessionCursor, stored?: FilterProgress) {
-    this.beginnings = new Beginnings(cursor.owner.context, this, stored?.beginnings);
+    this.beginnings = new Beginnings(cursor.owner, () => cursor.addedChanged(), stored?.beginnings);
     if (stored !== undefined) this.#history = new FilterHistory(stored);
-  }
-
-  beginningsChanged(): void {
-    this.cursor.addedChanged();
   }
 
   get history(): FilterHistory {

@@ -3,6 +3,7 @@ import type { Timer } from "../../../platform/time/timers.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { StoredBeginning } from "../../../storage/sessions/filter_progress.ts";
 import type { Context } from "../../context.ts";
+import type { Session } from "../../session/session.ts";
 
 /** For this long after a session has begun to read, its further filters begin at the same place. */
 export const BEGINNING_MS = 30_000;
@@ -14,6 +15,9 @@ export const BEGINNING_MS = 30_000;
  */
 const SUBACK_DELAY_MS = 1_000;
 const AFTER_DELAY_MS = 5_000;
+
+/** While the reader's time stands still, its end is checked no more often than this. */
+const CHECK_MS = 100;
 
 /** The offset of a beginning whose filters each get only the records that follow their SUBSCRIBE. */
 export const AT_THE_END: Offset = Infinity;
@@ -40,8 +44,8 @@ export class Beginnings {
   #keptUntil = 0;
 
   constructor(
-    private readonly context: Pick<Context, "clock" | "timers">,
-    private readonly owner: { beginningsChanged(): void },
+    private readonly reader: { readonly context: Context; readonly session: Session },
+    private readonly changed: () => void,
     stored: readonly StoredBeginning[] = [],
   ) {
     for (const { offset, endsAt } of stored) {
@@ -83,17 +87,18 @@ export class Beginnings {
 
   /** @param after the `order` of the newest open delivery, if any */
   sentSuback(after: number | undefined): void {
-    this.#suback = after === undefined ? undefined : { at: this.context.clock.monotonic(), after };
+    this.#suback = after === undefined ? undefined : { at: this.#now(), after };
   }
 
   acknowledged(order: number): void {
     if (this.#suback === undefined || order > this.#suback.after) return;
-    const now = this.context.clock.monotonic();
+    const now = this.#now();
     if (now - this.#suback.at > SUBACK_DELAY_MS) this.#keptUntil = now + AFTER_DELAY_MS;
   }
 
   disconnected(): void {
     this.#suback = undefined;
+    this.#keptUntil = 0;
     for (const beginning of this.#all) {
       if (beginning.endsAt !== undefined) continue;
       beginning.timer?.cancel();
@@ -106,21 +111,31 @@ export class Beginnings {
       if (beginning.timer !== undefined) continue;
       beginning.endsAt = this.#wallMs() + BEGINNING_MS;
       this.#endAfter(beginning, BEGINNING_MS);
-      this.owner.beginningsChanged();
+      this.changed();
     }
   }
 
+  /** The reader's time stands still while its SUBSCRIBE could be waiting for the broker. */
+  #now(): number {
+    const { context, session } = this.reader;
+    return context.clock.monotonic() - (session.link?.pausedMs ?? 0);
+  }
+
   #endAfter(beginning: TimedBeginning, delayMs: number): void {
-    beginning.timer = this.context.timers.after(delayMs, () => {
-      const keptMs = this.#keptUntil - this.context.clock.monotonic();
-      if (keptMs > 0) return this.#endAfter(beginning, keptMs);
+    const end = this.#now() + delayMs;
+    beginning.timer = this.reader.context.timers.after(Math.max(delayMs, CHECK_MS), () => {
+      const now = this.#now();
+      // If the whole broker has stood still, a SUBSCRIBE may be unread.
+      if (now - end > SUBACK_DELAY_MS) this.#keptUntil = now + AFTER_DELAY_MS;
+      const leftMs = Math.floor(Math.max(end, this.#keptUntil) - now);
+      if (leftMs > 0) return this.#endAfter(beginning, leftMs);
       this.#all = this.#all.filter((each) => each !== beginning);
-      this.owner.beginningsChanged();
+      this.changed();
     });
   }
 
   #wallMs(): number {
-    return Number(this.context.clock.wall() / NANOSECONDS_PER_MS);
+    return Number(this.reader.context.clock.wall() / NANOSECONDS_PER_MS);
   }
 
   toStore(): StoredBeginning[] {
