@@ -90,8 +90,8 @@ export class ClientRequests {
   }
 
   /** Returns true if a change of the session's subscriptions may have to wait for a flush. */
-  mayFlush(session: Session, added: readonly FilterRequest[]): boolean {
-    return this.parts.subscriptions.mayFlush(session, added);
+  gainsByBatch(session: Session, added: readonly FilterRequest[]): boolean {
+    return this.parts.subscriptions.gainsByBatch(session, added);
   }
 
   /** @param between runs between two requests, and resolves to false to give up the rest */

@@ -439,12 +439,12 @@ export class Requests {
     return answered;
   }
 
-  /** Returns `first`, and the packets behind it that can share its flush. */
+  /** Returns `first`, and the packets behind it that can share its flush or its replay. */
   #batch<Packet extends SubscribePacket | UnsubscribePacket>(
     first: Packet,
     added: readonly SubscriptionRequest[],
   ): Packet[] {
-    if (!this.broker.clients.mayFlush(this.session, added)) return [first];
+    if (!this.broker.clients.gainsByBatch(this.session, added)) return [first];
     const { input, output } = this.link;
     const following = input.following(first);
     if (packetTrace.on) following.forEach((each) => traceReceived(output.packets.traced!, each));

@@ -56,7 +56,7 @@ export class AppendJoins {
       }
       for (const { subscription } of filters) {
         const fromNow = skipsAbsence || skipPerFilter && subscription.retainHandling === 2;
-        added.expect(subscription, fromNow);
+        added.expect(subscription.filter, fromNow);
       }
     }
   }
@@ -65,6 +65,10 @@ export class AppendJoins {
   expecting(session: Session, granted: readonly Grantable[]): AppendConsumer[] {
     const changed = granted.filter((each) => each.fresh || takesOtherRecords(session, each));
     return this.#isPerFilter ? this.#consumers(session, filtersOf(changed)) : [];
+  }
+
+  replays(filter: string): boolean {
+    return this.context.replayAddedFilters === true && this.#channels(filter).length > 0;
   }
 
   get #isPerFilter(): boolean {
@@ -98,8 +102,9 @@ export class AppendJoins {
     for (const [channel, filters] of this.#byChannel(granted)) {
       const consumer = channel.consumer(session);
       consumer?.cursor.settleFilters(filtersOf(filters));
-      if (consumer === undefined || !this.#unused.has(consumer)) continue;
-      if (!consumer.cursor.added?.expectsAny) channel.leave(session);
+      if (consumer === undefined || consumer.cursor.added?.expectsAny) continue;
+      if (this.#unused.has(consumer)) channel.leave(session);
+      else session.outbox.wait(consumer);
     }
   }
 
@@ -118,7 +123,7 @@ export class AppendJoins {
     const states = consumers.map(({ cursor }) => cursor.useAdded());
     for (const added of states) added.removing = true;
     try {
-      await Promise.all(consumers.map((consumer) => consumer.storeNow()));
+      await Promise.all(consumers.map((consumer) => consumer.storeRemoving()));
       return await remove();
     } finally {
       for (const added of states) added.removing = false;

@@ -114,12 +114,14 @@ export class Subscriptions {
 
   // ------------------------------------------------------------------------------------ subscribe
 
-  mayFlush({ lifetime }: Session, added: readonly FilterRequest[]): boolean {
-    return this.synced && (lifetime.stored || added.some(({ filter }) => isShared(filter)));
+  /** Returns true if the packets behind this one could share its flush or its replay. */
+  gainsByBatch({ lifetime }: Session, added: readonly FilterRequest[]): boolean {
+    return this.synced && (lifetime.stored || added.some(({ filter }) => isShared(filter))) ||
+      added.some(({ filter }) => this.joins.appends.replays(filter));
   }
 
   /**
-   * Carries out SUBSCRIBEs one after another. They share only their flush.
+   * Carries out SUBSCRIBEs one after another. They share only their flush and their replay.
    * @param storeOlder stores the messages that were sent before they are in the broadcast log
    * @throws SubscribeProtocolError if the connection must be closed
    */

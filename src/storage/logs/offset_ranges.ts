@@ -22,6 +22,11 @@ export function rangesOf(records: readonly { readonly offset: Offset }[]): Offse
   return unite(records.map(({ offset }) => [offset, offset + 1]), []);
 }
 
+export function within(ranges: OffsetRanges, start: Offset, end = Infinity): OffsetRanges {
+  return ranges.map(([from, to]) => [Math.max(from, start), Math.min(to, end)] as const)
+    .filter(([from, to]) => from < to);
+}
+
 export function sizeOf(ranges: OffsetRanges): number {
   return ranges.reduce((sum, [from, to]) => sum + to - from, 0);
 }

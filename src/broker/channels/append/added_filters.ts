@@ -1,14 +1,13 @@
 import type { StoredSubscription } from "../../../storage/contract.ts";
 import { MOST_FILTERS } from "../../../storage/index/selector.ts";
-import type { OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
+import { type OffsetRanges, within } from "../../../storage/logs/offset_ranges.ts";
 import type { Offset, StoredRecord } from "../../../storage/record.ts";
 import type { FilterProgress, PassedRecords } from "../../../storage/sessions/filter_progress.ts";
-import { matches } from "../../../topics/filter.ts";
 import type { SubscriptionGrant } from "../../session/session.ts";
 import type { ReaderPosition } from "./acknowledged.ts";
 import { AT_THE_END, Beginnings } from "./beginnings.ts";
 import type { ReadSection } from "./cursor.ts";
-import { EVERY_TOPIC, FilterHistory, keyOf, within } from "./filter_history.ts";
+import { FilterHistory, keyOf } from "./filter_history.ts";
 import type { SessionCursor } from "./session_cursor.ts";
 
 /**
@@ -17,57 +16,78 @@ import type { SessionCursor } from "./session_cursor.ts";
  */
 const MOST_LIVE_TOPICS = 256;
 
+/** The offsets of up to this many records take less room than the name of their filter. */
+const FEW_RECORDS = 8;
+
 /**
  * Lets the filters of one session start at different offsets of a channel, although it has one cursor.
  * For a filter that starts earlier, the cursor goes back and passes over what the others have had. For
- * one that starts later, it passes over that filter's records until there.
+ * one that starts later, it passes over that filter's records until there. It sends and stores nothing.
  *
- * A filter is first `expected`. From then on `toStore` describes the session with it, so that this can
- * be stored before the SUBACK while delivery goes on. The object is needed only until it `isOver`.
+ * The session, which a restart puts back into the state that was stored:
+ *
+ *              begin             the last beginning ends                the position reaches
+ *     isOver --------> mayGoBack ------------------------> finishing ------------------------> isOver
+ *                          ^----------------------------------'          the history's end
+ *                                        begin
+ *
+ * Only while it `mayGoBack` is it noted what its filters have. A beginning `AT_THE_END` or a start
+ * without a beginning leads straight to finishing. The cursor drops this object once it `isOver`.
+ *
+ * Each filter:
+ *
+ *            expect            settle           a return from `#turnedAt` or beyond
+ *     none ---------> expected -------> behind -------------------------------------> level
+ *       ^----------------' '------------------------------------------------------------^
+ *        settle, if refused              settle, if it does not go back
+ *
+ * `replacing` puts a filter behind again, and `removed` ends it. After a restart or a seek, `#turnedAt` is
+ * 0, and so all are read. `toStore` includes the expected ones, so that it can precede their SUBACK.
  */
 export class AddedFilters {
   readonly beginnings: Beginnings;
-  #history: FilterHistory | undefined;
+  history: FilterHistory;
   /** The filters whose SUBSCRIBE is being stored, each with the offset that it goes back to, if any. */
-  #expected: Map<string, { topics: StoredSubscription; backTo: Offset }> | undefined;
+  readonly #expected = new Map<string, Offset>();
   /** True while an UNSUBSCRIBE is being stored. */
   removing = false;
+  /** The records that each filter has met since it was last noted, up to one more than `FEW_RECORDS`. */
+  readonly #met = new Map<string, Offset[]>();
+  /** True after a restart, until all filters are noted. `#met` lacks the records of the last run. */
+  #isRestored: boolean;
+  /** Up to this offset, only the filters in `#behind` are owed records that have never been sent. */
+  #turnedAt: Offset = 0;
+  readonly #behind = new Set<string>();
   #liveTopics = 0;
-  #warned: Set<string> | undefined;
+  readonly #warned = new Set<string>();
 
   constructor(private readonly cursor: SessionCursor, stored?: FilterProgress) {
     this.beginnings = new Beginnings(cursor.owner, () => cursor.addedChanged(), stored?.beginnings);
-    if (stored !== undefined) this.#history = new FilterHistory(stored);
-  }
-
-  get history(): FilterHistory {
-    return this.#history ??= new FilterHistory();
+    this.history = new FilterHistory(stored);
+    this.#isRestored = stored !== undefined;
   }
 
   get expectsAny(): boolean {
-    return this.#expected !== undefined;
+    return this.#expected.size > 0;
   }
 
   /** True if the cursor will pass over records that match the session's filters. */
   get passesOverAny(): boolean {
-    return (this.#history?.end ?? 0) > this.cursor.next;
+    return this.history.end > this.cursor.next;
   }
 
   get mayGoBack(): boolean {
-    return this.#lowestReturn !== AT_THE_END;
+    return this.beginnings.offset !== AT_THE_END || this.#lowestReturn !== AT_THE_END;
   }
 
   /** The lowest offset to which a filter could take the cursor back. */
   get #lowestReturn(): Offset {
-    let lowest = this.beginnings.offset;
-    for (const { backTo } of this.#expected?.values() ?? []) lowest = Math.min(lowest, backTo);
-    return lowest;
+    return this.#expected.values().reduce((a, b) => Math.min(a, b), this.beginnings.offset);
   }
 
   get isOver(): boolean {
-    if (!this.beginnings.isEmpty || this.expectsAny) return false;
-    const end = this.#history?.end ?? 0;
-    return end <= this.cursor.next && !this.cursor.open.carriesAny && end <= this.cursor.position;
+    if (!this.beginnings.isEmpty || this.expectsAny || this.cursor.open.carriesAny) return false;
+    return this.history.end <= this.cursor.position;
   }
 
   // --------------------------------------------------------------------------- changes of filters
@@ -76,20 +96,19 @@ export class AddedFilters {
   begin(atTheEnd: boolean): void {
     const { next, doneAhead, owner: { session } } = this.cursor;
     // Nothing else remembers the filters that have had those records.
-    if (!this.mayGoBack && doneAhead.length > 0) this.history.notePassed(EVERY_TOPIC, doneAhead);
+    if (!this.mayGoBack && doneAhead.length > 0) this.history.noteHad(doneAhead);
     this.beginnings.add(atTheEnd ? AT_THE_END : next, session.link !== undefined);
   }
 
   /** Decides where a new filter starts. A second call for it changes nothing. */
-  expect(subscription: StoredSubscription, fromNow: boolean): void {
-    const { filter } = subscription;
-    if (this.#expected?.has(filter)) return;
+  expect(filter: string, fromNow: boolean): void {
+    if (this.#expected.has(filter)) return;
     const { cursor, beginnings } = this;
     const backTo = fromNow ? AT_THE_END : beginnings.offset;
     const start = fromNow || !beginnings.isEmpty
       ? Math.min(backTo, cursor.owner.channel.store.next())
-      : Math.max(cursor.next, this.#history?.reached ?? 0);
-    (this.#expected ??= new Map()).set(filter, { topics: subscription, backTo });
+      : Math.max(cursor.next, this.history.reached);
+    this.#expected.set(filter, backTo);
     this.#setStart(filter, start);
     if (backTo === AT_THE_END) return;
     if (this.#liveTopics > MOST_LIVE_TOPICS) this.#warnOfLimit("stored records may be skipped");
@@ -97,11 +116,11 @@ export class AddedFilters {
   }
 
   #warnIfOverflowed(): void {
-    if (this.#history?.overflowed) this.#warnOfLimit("records may be repeated");
+    if (this.history.overflowed) this.#warnOfLimit("records may be repeated");
   }
 
   #warnOfLimit(effect: string): void {
-    if ((this.#warned ??= new Set()).has(effect)) return;
+    if (this.#warned.has(effect)) return;
     this.#warned.add(effect);
     const { context, session, channel } = this.cursor.owner;
     context.log.warn("a reader's added filters are past a limit of their replay", {
@@ -112,36 +131,31 @@ export class AddedFilters {
   }
 
   #setStart(filter: string, start: Offset): void {
-    const { position } = this.cursor;
-    if (start <= Math.min(position, this.beginnings.offset)) {
-      return this.#history?.dropStart(filter);
+    if (start <= Math.min(this.cursor.position, this.beginnings.offset)) {
+      return this.history.dropStart(filter);
     }
     this.history.setStart(filter, start);
-    // What an earlier subscription has left in flight must still come again after a restart.
-    for (const { offset, delivery } of this.cursor.open.entries()) {
-      if (matches(filter, delivery.message.topic)) this.history.noteUnacknowledged(offset);
-    }
+    this.#noteInFlight();
+  }
+
+  /** These records must come again after a restart, even if they lie before a start or count as had. */
+  #noteInFlight(): void {
+    for (const { offset } of this.cursor.open.entries()) this.history.noteUnacknowledged(offset);
   }
 
   /**
    * Returns the offset to which the cursor must go back for these expected filters, if it must. What the
    * session has had until now is then noted, so call it before they are subscribed.
    */
-  returnFor(filters: Iterable<string> = this.#expected?.keys() ?? []): Offset | undefined {
+  returnFor(filters: Iterable<string> = this.#expected.keys()): Offset | undefined {
     const { next, doneAhead, owner: { channel } } = this.cursor;
-    let lowest = AT_THE_END;
     let owed = AT_THE_END;
-    for (const filter of filters) {
-      const expected = this.#expected?.get(filter);
-      if (expected === undefined || expected.backTo === AT_THE_END) continue;
-      const from = Math.max(expected.backTo, channel.store.floor());
-      lowest = Math.min(lowest, from);
-      owed = Math.min(owed, this.#history?.afterPassed(expected.topics, from) ?? from);
-    }
-    if (lowest === AT_THE_END) return undefined;
-    owed = Math.min(owed, this.#firstToResend(lowest));
+    for (const filter of filters) owed = Math.min(owed, this.#expected.get(filter) ?? AT_THE_END);
+    owed = Math.max(owed, channel.store.floor());
     if (owed >= Math.max(next, doneAhead.at(-1)?.[1] ?? 0)) return undefined;
-    this.#notePassed(this.cursor.owner.session.subscriptions.values());
+    this.#noteAll();
+    if (next >= this.#turnedAt) this.#behind.clear();
+    this.#turnedAt = Math.max(this.#turnedAt, next);
     return Math.min(owed, next);
   }
 
@@ -149,61 +163,87 @@ export class AddedFilters {
   settle(filters: readonly string[]): void {
     const { next, owner: { session } } = this.cursor;
     for (const filter of filters) {
-      const expected = this.#expected?.get(filter);
-      if (expected === undefined) continue;
-      this.#expected!.delete(filter);
-      if (!session.subscriptions.has(filter)) this.#history?.dropStart(filter);
-      else if (expected.backTo === AT_THE_END && next > (this.#history?.startOf(filter) ?? 0)) {
+      const backTo = this.#expected.get(filter);
+      if (!this.#expected.delete(filter)) continue;
+      if (!session.subscriptions.has(filter)) this.history.dropStart(filter);
+      else if (backTo !== AT_THE_END) this.#behind.add(filter);
+      else if (next > this.history.startOf(filter)) {
         // The cursor has moved on without this filter during the write.
         this.#setStart(filter, next);
       }
     }
     this.beginnings.sentSuback(this.cursor.open.newest?.order);
-    if (this.#expected?.size === 0) this.#expected = undefined;
   }
 
   /** Call it before a subscription gets options with which it takes other records. */
   replacing(held: StoredSubscription): void {
-    this.#notePassed([held]);
+    this.#note([held]);
+    this.#behind.add(held.filter);
     this.#setStart(held.filter, Math.max(this.cursor.next, this.history.startOf(held.filter)));
   }
 
   removed(subscription: StoredSubscription): void {
-    if (this.mayGoBack) this.#notePassed([subscription]);
-    this.#history?.dropStart(subscription.filter);
+    if (this.mayGoBack) this.#note([subscription]);
+    this.#behind.delete(subscription.filter);
+    this.history.dropStart(subscription.filter);
   }
 
   /** Every filter starts at `offset`, and so do those that may still go back. */
   sought(offset: Offset): void {
-    this.#history = undefined;
-    this.#liveTopics = 0;
+    this.history = new FilterHistory();
+    this.#met.clear();
+    this.#liveTopics = this.#turnedAt = 0;
     this.beginnings.moveTo(offset);
-    for (const expected of this.#expected?.values() ?? []) expected.backTo = offset;
+    for (const filter of this.#expected.keys()) this.#expected.set(filter, offset);
   }
 
-  /** Notes that these subscriptions have had all their records up to the cursor. */
-  #notePassed(subscriptions: Iterable<StoredSubscription>): void {
+  #held(filters: Iterable<string>): StoredSubscription[] {
+    return [...filters].flatMap((each) => this.cursor.owner.session.subscriptions.get(each) ?? []);
+  }
+
+  #noteAll(): void {
+    const { subscriptions } = this.cursor.owner.session;
+    this.#note(this.#isRestored ? subscriptions.values() : this.#held(this.#met.keys()));
+    this.#isRestored = false;
+  }
+
+  /** Notes what these subscriptions have had: a few records by their offsets, and more by the filter. */
+  #note(subscriptions: Iterable<StoredSubscription>): void {
     const { history, cursor: { next, doneAhead, owner: { channel } } } = this;
     const passed: OffsetRanges = [[0, next], ...doneAhead];
-    const end = Math.max(next, passed.at(-1)![1]);
     for (const each of subscriptions) {
-      const start = history.startOf(each.filter);
-      if (history.afterPassed(each, start) >= end || !channel.touches(each.filter)) continue;
-      history.notePassed(each, within(passed, start));
+      const met = this.#met.get(each.filter) ?? [];
+      this.#met.delete(each.filter);
+      if (!this.#isRestored && met.length <= FEW_RECORDS && history.hasRoomForOffsets) {
+        // The record at the cursor has yet to be sent.
+        for (const offset of met) if (offset < next) history.noteHad([[offset, offset + 1]]);
+      } else if (channel.touches(each.filter)) {
+        history.notePassed(each, within(passed, history.startOf(each.filter)));
+      }
     }
-    for (const { offset } of this.cursor.open.entries()) history.noteUnacknowledged(offset);
-    history.noteReached(end);
+    this.#noteInFlight();
+    history.noteReached(Math.max(next, passed.at(-1)![1]));
   }
 
   // ----------------------------------------------------------------------------------- delivering
+
+  /** Call it for each record that the cursor comes to, even if No Local or the ACL keeps it back. */
+  met({ offset, message }: StoredRecord): void {
+    if (!this.mayGoBack) return;
+    const started = this.cursor.owner.session.subscriptionsFor(message.topic)
+      .find(({ filter }) => this.history.startOf(filter) <= offset);
+    if (started === undefined) return;
+    const met = this.#met.getOrInsertComputed(started.filter, () => []);
+    if (met.length <= FEW_RECORDS && met.at(-1) !== offset) met.push(offset);
+  }
 
   /** Narrows `grant` to the subscriptions that have started, if the session is owed the record. */
   narrow(
     { offset, message }: StoredRecord,
     grant: SubscriptionGrant,
   ): SubscriptionGrant | undefined {
-    const history = this.#history;
-    if (history === undefined || offset >= history.end) return grant;
+    const { history } = this;
+    if (offset >= history.end) return grant;
     if (this.cursor.open.carries(offset)) return undefined;
     if (history.unacknowledged.has(offset)) return grant;
     if (history.had(offset, message.topic)) return undefined;
@@ -216,8 +256,8 @@ export class AddedFilters {
 
   /** Keeps a replay from sending records of this topic that are older than the one that was just sent. */
   sent(offset: Offset, topic: string): void {
-    const history = this.#history;
-    if (!history?.hasStarts || !this.mayGoBack) return;
+    const { history } = this;
+    if (!history.hasStarts || !this.mayGoBack) return;
     let earliest: StoredSubscription | undefined;
     let start = Infinity;
     for (const each of this.cursor.owner.session.subscriptionsFor(topic)) {
@@ -235,22 +275,23 @@ export class AddedFilters {
 
   /** @param topic is empty if a restart has not read the record again */
   finished(offset: Offset, topic: string): void {
-    const history = this.#history;
-    if (!history?.dropUnacknowledged(offset)) return;
-    if (offset < Math.min(this.cursor.next, this.#lowestReturn)) return;
+    const { history } = this;
+    if (!history.unacknowledged.delete(offset)) return;
     if (!history.had(offset, topic)) history.noteAcknowledged(offset);
   }
 
   /** Leaves out the filters that are owed nothing at `at`, so that their records are not read again. */
   sectionAt(at: Offset): ReadSection | undefined {
-    const history = this.#history;
-    if (history === undefined || at >= history.end) return undefined;
+    const { history } = this;
+    if (at >= history.end) return undefined;
     const { session, channel } = this.cursor.owner;
     const resend = this.#firstToResend(at);
     let filters: string[] = [];
-    let from = Infinity;
-    let to = Infinity;
-    for (const each of session.subscriptions.values()) {
+    const isBehind = at < this.#turnedAt && resend >= this.#turnedAt;
+    let from = isBehind ? this.#turnedAt : Infinity;
+    let to = from;
+    if (isBehind && this.#behind.size > MOST_FILTERS) return { filters: undefined, from: at, to };
+    for (const each of isBehind ? this.#held(this.#behind) : session.subscriptions.values()) {
       const start = Math.max(at, history.startOf(each.filter));
       const owed = Math.min(resend, history.afterPassed(each, start));
       if (owed >= to || !channel.touches(each.filter)) continue;
@@ -264,27 +305,26 @@ export class AddedFilters {
 
   /** Finds the first record from `from` on that was unacknowledged at a restart, and is not in flight. */
   #firstToResend(from: Offset): Offset {
-    if (!this.#history?.unacknowledged.size) return Infinity;
-    let first = Infinity;
-    for (
-      const offset of this.#history.unacknowledged.difference(new Set(this.cursor.open.offsets()))
-    ) {
-      if (offset >= from) first = Math.min(first, offset);
-    }
-    return first;
+    const { unacknowledged } = this.history;
+    if (unacknowledged.size === 0) return Infinity;
+    return unacknowledged.difference(new Set(this.cursor.open.offsets())).values()
+      .reduce((first, offset) => offset < from ? first : Math.min(first, offset), Infinity);
   }
 
   // -------------------------------------------------------------------------------------- storing
 
   /**
-   * Returns true if a restart from `stored` would give the expected filters just what they are owed. That
-   * spares most SUBSCRIBEs a write, because they come before the position has first moved in storage.
+   * Returns true if `stored` stands at the beginning, so that a restart gives any set of filters what it
+   * is owed. That spares most changes of filters a write, because positions move in storage only now and then.
    */
   isCoveredBy({ offset, acknowledgedRanges, filterProgress }: ReaderPosition): boolean {
     if (acknowledgedRanges !== undefined || filterProgress?.starts !== undefined) return false;
-    const isSame = JSON.stringify(filterProgress?.beginnings) ===
-      JSON.stringify(this.beginnings.toStore());
-    return isSame && this.#expected?.values().every(({ backTo }) => backTo === offset) === true;
+    const stored = filterProgress?.beginnings ?? [];
+    // A beginning that would get the whole time again outlasts those that were added since.
+    const lasts = stored[0]?.offset === offset && stored[0].endsAt === undefined ||
+      JSON.stringify(stored) === JSON.stringify(this.beginnings.toStore());
+    return lasts && this.beginnings.offset === offset &&
+      this.#expected.values().every((backTo) => backTo === offset);
   }
 
   toStoreAfterSeek(offset: Offset): FilterProgress {
@@ -294,20 +334,20 @@ export class AddedFilters {
   /** Returns what must be stored with the position `offset`, if anything. */
   toStore(offset: Offset): FilterProgress | undefined {
     const { subscriptions } = this.cursor.owner.session;
-    if (this.removing && this.mayGoBack) this.#notePassed(subscriptions.values());
+    if (this.removing && this.mayGoBack) this.#noteAll();
     const lowest = Math.min(offset, this.#lowestReturn);
-    if (this.#history !== undefined && this.#history.end <= lowest) this.#history = undefined;
-    const history = this.#history;
-    if (history === undefined && !this.mayGoBack) return undefined;
-    history?.forgetBelow(lowest);
+    if (this.history.end <= lowest) this.history = new FilterHistory();
+    const { history } = this;
+    if (history.end === 0 && !this.mayGoBack) return undefined;
+    history.forgetBelow(lowest);
     const isImplied = (passed: PassedRecords) => {
       const { filter, ranges } = passed;
       const held = subscriptions.get(filter);
       return !this.removing && held !== undefined && keyOf(held) === keyOf(passed) &&
-        ranges[0][0] >= history!.startOf(filter) && ranges.at(-1)![1] <= offset;
+        ranges[0][0] >= history.startOf(filter) && ranges.at(-1)![1] <= offset;
     };
     const beginnings = this.beginnings.toStore();
-    const stored = history?.toStore(isImplied);
+    const stored = history.toStore(isImplied);
     this.#warnIfOverflowed();
     return { ...beginnings.length > 0 && { beginnings }, ...stored };
   }

@@ -1,29 +1,21 @@
-import { Buffer } from "node:buffer";
 import { inRanges, type OffsetRanges, unite } from "../../../storage/logs/offset_ranges.ts";
+import { OffsetSet } from "../../../storage/logs/offset_set.ts";
 import type { Offset } from "../../../storage/record.ts";
 import { MOST_STRETCHES } from "../../../storage/sessions/acknowledged_ranges.ts";
 import type { FilterProgress, PassedRecords } from "../../../storage/sessions/filter_progress.ts";
-import { matches } from "../../../topics/filter.ts";
+import { fitProgress } from "../../../storage/sessions/progress_room.ts";
 import { inPartitions } from "../../../topics/partition.ts";
 import { SubscriptionTree } from "../../../topics/tree.ts";
-
-/** The room for filters in a stored position. A restart may repeat the records of further ones. */
-const STORED_BYTES = 64 * 1024;
 
 /** The room for passed filters in memory. Each replay may repeat the records of further ones. */
 const KEPT_BYTES = 2 * 1024 * 1024;
 const FILTER_OBJECT_BYTES = 128;
-
-/** More filters than these get an index. */
-const SCANNED_FILTERS = 16;
 
 type FilterTopics = Omit<PassedRecords, "ranges">;
 
 interface PassedTopics extends FilterTopics {
   ranges: OffsetRanges;
 }
-
-export const EVERY_TOPIC: FilterTopics = { filter: "" };
 
 export function keyOf({ filter, partitions }: FilterTopics): string {
   return partitions === undefined ? filter : `${filter}\0${partitions.count} ${partitions.indices}`;
@@ -41,16 +33,21 @@ export class FilterHistory {
   reached: Offset = 0;
   /** True once something was left out for lack of room, in memory or in storage. */
   overflowed = false;
+  /** The records that are still owed, whatever else is noted. */
+  readonly unacknowledged = new Set<Offset>();
   readonly #starts = new Map<string, Offset>();
   readonly #passed = new Map<string, PassedTopics>();
   #passedBytes = 0;
   #index: SubscriptionTree<PassedTopics, PassedTopics> | undefined;
-  readonly #unacknowledged = new Set<Offset>();
-  readonly #acknowledged = new Set<Offset>();
+  /** The records that the session has had, whatever their topics. */
+  readonly #had = new OffsetSet();
 
   constructor(stored: FilterProgress = {}) {
     for (const [filter, start] of stored.starts ?? []) this.setStart(filter, start);
-    for (const each of stored.passed ?? []) this.notePassed(each, each.ranges);
+    for (const each of stored.passed ?? []) {
+      if (each.filter === "") this.noteHad(each.ranges);
+      else this.notePassed(each, each.ranges);
+    }
     for (const offset of stored.unacknowledged ?? []) this.noteUnacknowledged(offset);
     for (const offset of stored.acknowledged ?? []) this.noteAcknowledged(offset);
     this.noteReached(stored.reached ?? 0);
@@ -89,7 +86,7 @@ export class FilterHistory {
       const added = { filter, ...partitions && { partitions }, ranges };
       this.#passed.set(key, added);
       this.#passedBytes += FILTER_OBJECT_BYTES + key.length;
-      if (filter !== "") this.#index?.add(filter, added, added);
+      this.#index?.add(filter, added, added);
     } else this.overflowed = true;
   }
 
@@ -101,57 +98,44 @@ export class FilterHistory {
     return offset;
   }
 
-  get unacknowledged(): ReadonlySet<Offset> {
-    return this.#unacknowledged;
-  }
-
   noteUnacknowledged(offset: Offset): void {
-    this.#unacknowledged.add(offset);
+    this.unacknowledged.add(offset);
     this.end = Math.max(this.end, offset + 1);
-  }
-
-  /** Returns false if the record was not noted as unacknowledged. */
-  dropUnacknowledged(offset: Offset): boolean {
-    return this.#unacknowledged.delete(offset);
   }
 
   noteAcknowledged(offset: Offset): void {
-    this.#unacknowledged.delete(offset);
-    this.#acknowledged.add(offset);
-    this.end = Math.max(this.end, offset + 1);
+    this.unacknowledged.delete(offset);
+    this.noteHad([[offset, offset + 1]]);
+  }
+
+  noteHad(ranges: OffsetRanges): void {
+    for (const [from, to] of ranges) this.#had.add(from, to);
+    this.end = Math.max(this.end, ranges.at(-1)?.[1] ?? 0);
+  }
+
+  get hasRoomForOffsets(): boolean {
+    return this.#had.ranges.length < MOST_STRETCHES;
   }
 
   /** Returns true if the record must not be sent again. An empty topic stands for an unknown one. */
   had(offset: Offset, topic: string): boolean {
-    if (this.#unacknowledged.has(offset)) return false;
-    if (this.#acknowledged.has(offset) || this.afterPassed(EVERY_TOPIC, offset) > offset) {
-      return true;
+    if (this.unacknowledged.has(offset)) return false;
+    let found = this.#had.has(offset);
+    if (found || topic === "" || this.#passed.size === 0) return found;
+    if (this.#index === undefined) {
+      this.#index = new SubscriptionTree();
+      for (const each of this.#passed.values()) this.#index.add(each.filter, each, each);
     }
-    if (topic === "") return false;
-    const has = ({ ranges, partitions }: PassedTopics) =>
-      inRanges(ranges, offset) && inPartitions(partitions, topic);
-    if (this.#passed.size <= SCANNED_FILTERS) {
-      return this.#passed.values().some((each) => has(each) && matches(each.filter, topic));
-    }
-    let found = false;
-    this.#indexed().match(topic, (each) => found ||= has(each));
+    this.#index.match(topic, ({ ranges, partitions }) => {
+      found ||= inRanges(ranges, offset) && inPartitions(partitions, topic);
+    });
     return found;
-  }
-
-  #indexed(): SubscriptionTree<PassedTopics, PassedTopics> {
-    if (this.#index !== undefined) return this.#index;
-    const index = this.#index = new SubscriptionTree<PassedTopics, PassedTopics>();
-    for (const each of this.#passed.values()) {
-      if (each.filter !== "") index.add(each.filter, each, each);
-    }
-    return index;
   }
 
   forgetBelow(lowest: Offset): void {
     for (const [filter, start] of this.#starts) if (start <= lowest) this.#starts.delete(filter);
-    for (const offsets of [this.#unacknowledged, this.#acknowledged]) {
-      for (const offset of offsets) if (offset < lowest) offsets.delete(offset);
-    }
+    for (const each of this.unacknowledged) if (each < lowest) this.unacknowledged.delete(each);
+    this.#had.forgetBelow(lowest);
     for (const [key, each] of this.#passed) {
       if (each.ranges[0][1] > lowest) continue;
       each.ranges = each.ranges.filter(([, to]) => to > lowest);
@@ -162,49 +146,15 @@ export class FilterHistory {
     }
   }
 
-  /**
-   * What does not fit is left out in such a way that a restart repeats records, and skips none.
-   * @param isImplied returns true if the stored position says as much
-   */
+  /** @param isImplied returns true if the stored position says as much */
   toStore(isImplied: (passed: PassedRecords) => boolean): FilterProgress {
-    const unacknowledged = ascending(this.#unacknowledged);
-    const [sureBelow = Infinity] = unacknowledged.splice(MOST_STRETCHES);
-    let room = STORED_BYTES;
-    const fitting = <T>(items: Iterable<T>) => {
-      const taken: T[] = [];
-      for (const item of items) {
-        if ((room -= Buffer.byteLength(JSON.stringify(item))) < 0) break;
-        taken.push(item);
-      }
-      return taken;
-    };
-    const starts = fitting(
-      this.#starts.entries().map(([filter, start]) =>
-        [filter, Math.min(start, sureBelow)] as const
-      ),
-    );
-    const passed = fitting(
-      this.#passed.values().filter((each) => each.ranges[0][0] < sureBelow && !isImplied(each))
-        .map((each) => ({ ...each, ranges: within(each.ranges, 0, sureBelow) })),
-    );
-    this.overflowed ||= room < 0 || sureBelow < Infinity ||
-      this.#acknowledged.size > MOST_STRETCHES;
-    const acknowledged = ascending(this.#acknowledged).slice(0, MOST_STRETCHES);
-    return {
-      ...starts.length > 0 && { starts },
-      ...passed.length > 0 && { passed },
-      ...unacknowledged.length > 0 && { unacknowledged },
-      ...acknowledged.length > 0 && { acknowledged },
-      ...this.reached > 0 && { reached: this.reached },
-    };
+    const { progress, isCut } = fitProgress({
+      starts: this.#starts.entries(),
+      passed: this.#passed.values().filter((each) => !isImplied(each)),
+      unacknowledged: this.unacknowledged,
+      had: this.#had.ranges,
+    });
+    this.overflowed ||= isCut;
+    return { ...progress, ...this.reached > 0 && { reached: this.reached } };
   }
-}
-
-function ascending(offsets: Iterable<Offset>): Offset[] {
-  return [...offsets].sort((a, b) => a - b);
-}
-
-export function within(ranges: OffsetRanges, start: Offset, end = Infinity): OffsetRanges {
-  return ranges.map(([from, to]) => [Math.max(from, start), Math.min(to, end)] as const)
-    .filter(([from, to]) => from < to);
 }

@@ -175,6 +175,7 @@ export class SessionCursor {
   /** Returns undefined if the record is not for this session, or was sent before it went back. */
   grant(record: StoredRecord): SubscriptionGrant | undefined {
     const grant = this.owner.session.grant(record.message);
+    this.#added?.met(record);
     return grant && this.#added !== undefined ? this.#added.narrow(record, grant) : grant;
   }
 
