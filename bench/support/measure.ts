@@ -16,6 +16,11 @@ export function writtenBytes(pid: number): number {
   return figure(`/proc/${pid}/io`, /^write_bytes: (\d+)$/m);
 }
 
+/** Bytes that the process has handed to write calls so far, sockets included. */
+export function handedBytes(pid: number): number {
+  return figure(`/proc/${pid}/io`, /^wchar: (\d+)$/m);
+}
+
 /** Bytes that the process has asked the system for so far, whether or not they were cached. */
 export function readBytes(pid: number): number {
   return figure(`/proc/${pid}/io`, /^rchar: (\d+)$/m);
@@ -87,11 +92,16 @@ export function threadMicros(pid: number): number[] {
 }
 
 /** The processor time and the written bytes of a process, for each of the `count` things that `run` does. */
-export async function costOf(pid: number, count: number, run: () => Promise<unknown>) {
+export async function costOf(
+  pid: number,
+  count: number,
+  run: () => Promise<unknown>,
+  bytesOf = writtenBytes,
+) {
   const spent = () => threadMicros(pid).reduce((sum, each) => sum + each);
-  const [micros, bytes] = [spent(), writtenBytes(pid)];
+  const [micros, bytes] = [spent(), bytesOf(pid)];
   await run();
-  return { micros: (spent() - micros) / count, bytes: (writtenBytes(pid) - bytes) / count };
+  return { micros: (spent() - micros) / count, bytes: (bytesOf(pid) - bytes) / count };
 }
 
 /** Runs the subjects in turn, `rounds` times. For each subject, the results of its runs. */
