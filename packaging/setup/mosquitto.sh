@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 # Finds out how mosquitto runs on this machine, and which units go with it.
 
-# Sets MOSQUITTO_IS_SERVICE, MOSQUITTO_PID, MOSQUITTO_RUNS, MOSQUITTO_IS_EVERYWHERE and BUSY_PORTS, or refuses.
+# Sets MOSQUITTO_IS_SERVICE, MOSQUITTO_PID, MOSQUITTO_RUNS_AS, MOSQUITTO_IS_EVERYWHERE and BUSY_PORTS, or refuses.
 find_mosquitto() {
-  MOSQUITTO_IS_SERVICE=no MOSQUITTO_PID=0 MOSQUITTO_RUNS=no MOSQUITTO_IS_EVERYWHERE=no
+  MOSQUITTO_IS_SERVICE=no MOSQUITTO_PID=0 MOSQUITTO_RUNS_AS='' MOSQUITTO_IS_EVERYWHERE=no
   mosquitto_main=$(unit_pid mosquitto.service)
   refuse_other_mosquitto "$mosquitto_main"
   if [ -n "$(systemctl show -p FragmentPath --value mosquitto.service)" ]; then
@@ -20,7 +20,9 @@ find_mosquitto() {
         >>"$WORK/concerns"
     fi
   fi
-  if [ "$MOSQUITTO_PID" != 0 ]; then MOSQUITTO_RUNS=yes; fi
+  if [ "$MOSQUITTO_PID" != 0 ]; then
+    MOSQUITTO_RUNS_AS=$(awk '/^(Uid|Gid):/ { print $3 }' "/proc/$MOSQUITTO_PID/status" | xargs)
+  fi
   # Versions differ in where they listen without a listener line. This is 0.0.0.0:1883.
   if sockets_of "$MOSQUITTO_PID" | grep -qx 00000000:075B; then MOSQUITTO_IS_EVERYWHERE=yes; fi
   BUSY_PORTS=$(listening_sockets | cut -d ' ' -f 1 | as_ports |
@@ -76,7 +78,7 @@ running_with() (
     waiting=$*
     case $seen in *" $unit "*) continue ;; esac
     seen="$seen$unit "
-    systemctl --quiet is-active "$unit" || continue
+    state=$(systemctl is-active "$unit") || [ "$state" = activating ] || continue
     say "$unit"
     for property in RequiredBy BoundBy RequisiteOf ConsistsOf; do
       others=$(systemctl show -p $property --value "$unit")

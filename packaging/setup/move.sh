@@ -45,7 +45,7 @@ move_from_mosquitto() {
     say "Stopping mosquitto.service."
     systemctl stop mosquitto.service
   fi
-  MOSQUITTO_RUNS=no
+  MOSQUITTO_RUNS_AS=
   convert_for_good
   # Once saguin runs, it may acknowledge messages that mosquitto would lack.
   uninterrupted finish_move
@@ -104,7 +104,7 @@ convert() {
   if [ "$TLS" = yes ]; then move_page=$REMOTE_PAGE; fi
   printf %s "$PHONE" >"$WORK/phone"
   step mosquitto --write="$1" --file="$MOSQUITTO_FILE" --etc="$ETC" --data="$DATA" --hook="$MOVE/hook" \
-    --running="$MOSQUITTO_RUNS" --everywhere="$MOSQUITTO_IS_EVERYWHERE" --busy-ports="$BUSY_PORTS" \
+    --runs-as="$MOSQUITTO_RUNS_AS" --everywhere="$MOSQUITTO_IS_EVERYWHERE" --busy-ports="$BUSY_PORTS" \
     --backup-dir="${BACKUP_DIR:-$DEFAULT_BACKUP_DIR}" --backup-files="$BACKUP_FILES" --tls="$TLS" \
     --remote-page="$move_page" --phone-file="$WORK/phone" >"$WORK/converted"
 }

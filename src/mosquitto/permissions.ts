@@ -25,8 +25,8 @@ export class TranslatedAcl {
   readonly document: object;
   /** True if a client may subscribe to a filter of which it may read only a part. */
   readonly narrows: boolean;
-  /** True if `hideAlerts` has changed a role. */
-  hasHiddenAlerts = false;
+  /** True if `hideAlerts` has found a role that would read more than it did. */
+  revealsAlerts = false;
   readonly #roles = new AclRoles();
   readonly #ofPlugins = new Map<AccessPlugin | undefined, PluginPermissions>();
 
@@ -86,7 +86,6 @@ export class TranslatedAcl {
    * unless filters are narrowed.
    */
   hideAlerts(): void {
-    if (!this.narrows) return;
     const roles = this.#roles.all as Map<string, readonly TopicRule[]>;
     const hasDenials = [...roles.values()].flat().some(({ deny }) => deny?.includes("read"));
     for (const [name, rules] of roles) {
@@ -95,8 +94,8 @@ export class TranslatedAcl {
       );
       if (read.includes("#") && (name === "everything" || !hasDenials)) continue;
       if (!read.some((filter) => intersects(filter, ALERTS))) continue;
-      roles.set(name, [...rules, { topic: ALERTS, deny: ["read"] }]);
-      this.hasHiddenAlerts = true;
+      if (this.narrows) roles.set(name, [...rules, { topic: ALERTS, deny: ["read"] }]);
+      this.revealsAlerts = true;
     }
   }
 

@@ -71,19 +71,22 @@ export function convertSite(
   const files = new Map<string, Uint8Array>(copies.files);
   for (const [path, text] of move.files) files.set(path, encoded(text));
   files.set(file, encoded(configuration.main.text));
-  const hidden = "Some clients may read $SYS/# but not every topic, so acl.yaml denies them " +
-    "$SYS/alerts/#, which reveals readings.";
+  const { revealsAlerts, narrows } = permissions;
+  const alerts = "Some clients may read $SYS/# but not every topic, and alerts reveal readings.";
   return {
     configuration,
     files,
     hook: copies.hook,
     listeners: listeners.converted,
     isRestricted: permissions.restricted,
-    concerns: listeners.concerns,
+    concerns: [
+      ...listeners.concerns,
+      ...revealsAlerts && !narrows ? [`${alerts} Narrow their rules to $SYS/broker/#.`] : [],
+    ],
     notes: [
       `Logins and rights are now in ${move.directory}, and mosquitto's files no longer count.`,
       ...listeners.notes,
-      ...permissions.hasHiddenAlerts ? [hidden] : [],
+      ...revealsAlerts && narrows ? [`${alerts} So acl.yaml denies them $SYS/alerts/#.`] : [],
       ...copies.notes,
     ],
   };

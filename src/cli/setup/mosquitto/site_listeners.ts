@@ -131,6 +131,7 @@ export class SiteListeners {
   }
 
   #addCopy(model: MosquittoListener, name: string, keys: Record<string, unknown>): void {
+    model.keys.name = model.name;
     this.all.push({ ...model, name, keys: { ...model.keys, name, ...keys } });
   }
 }

@@ -22,7 +22,7 @@ import type { Dependencies } from "../../main.ts";
 import { factLines } from "../facts.ts";
 import { phoneUrl } from "../phone.ts";
 import { convertSite } from "./converted_site.ts";
-import { differencesOf } from "./differences.ts";
+import { type Account, differencesOf } from "./differences.ts";
 import { hooksThatName, unitsThatName } from "./references.ts";
 
 const TEXT = { type: "string", default: "" } as const;
@@ -33,7 +33,8 @@ const OPTIONS = {
   write: TEXT,
   /** Where certbot's hook is written, if the site needs one. */
   hook: TEXT,
-  running: TEXT,
+  /** The numbers of the user and the group, if mosquitto is running. */
+  "runs-as": TEXT,
   everywhere: TEXT,
   "busy-ports": TEXT,
   "backup-dir": TEXT,
@@ -86,7 +87,7 @@ export async function mosquittoStep(
     installation,
     move,
     site,
-    values.running === "yes",
+    accountOf(values["runs-as"]),
   );
   tell("concern", [...concerns, ...site.concerns, ...unitsThatName(), ...hooksThatName()]);
   tell("difference", differences);
@@ -102,6 +103,11 @@ export async function mosquittoStep(
     if (listener.kind !== "unix") stdout(factLines({ port: listener.address.port }));
   }
   return 0;
+}
+
+function accountOf(numbers: string): Account | undefined {
+  const [uid, gid] = numbers.split(" ").map(Number);
+  return numbers === "" ? undefined : { uid, gid };
 }
 
 /** The service reads the file through the group of the configuration's folder, which it inherits. */
