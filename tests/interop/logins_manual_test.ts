@@ -129,7 +129,7 @@ Deno.test("an operator adds a run-time user as the manual says", async () => {
 
 Deno.test("a user of mosquitto logs in after the move that the manual shows", async () => {
   using folder = new Folder();
-  const [convert, start] = blocks("coming-from.md", "The move")[0]
+  const [convert, start] = blocks("coming-from.md", "Without the setup")[0]
     .replaceAll(/\/etc\/mosquitto|\/var\/lib\/saguin/g, folder.cwd).split("\n");
   const conf = `listener ${folder.port} 127.0.0.1\npassword_file ${folder.cwd}/users\n`;
   folder.write("mosquitto.conf", conf);

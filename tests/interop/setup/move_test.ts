@@ -10,6 +10,7 @@ import {
   only,
   reboot,
 } from "./mosquitto.ts";
+import { blocks } from "./reader.ts";
 import { CONFIG, eventually, expectRefusal, installPackage, passwordOf, setUp } from "./site.ts";
 
 const METER = "-u meter -P secret";
@@ -81,7 +82,9 @@ Deno.test("a mosquitto with passwords and an ACL file moves after a yes, and com
   });
 
   await t.step("the printed commands go back", async () => {
-    await machine.run(report.split("To go back")[1].match(/(?<=^ {2}sudo ).*/gm)!.join("\n"));
+    const [back] = blocks("reference/setup.md", "Move from mosquitto");
+    assert.ok(report.includes(back.trimEnd().replace(/^/gm, "  ")), report);
+    await machine.run(back.replaceAll("sudo ", ""));
     await reboot(machine);
     assert.deepEqual(await brokers(machine), only("mosquitto"));
     assert.equal(await read(machine, `${METER} -t cellar/level`), "4711\n");
@@ -94,7 +97,8 @@ Deno.test("Debian's stock mosquitto moves without a yes, and stays on the loopba
   await using machine = await Machine.boot();
   await installMosquitto(machine);
   await machine.run("mosquitto_pub -q 1 -r -t a -m kept");
-  const report = await setUp(machine, "--from", "/etc/mosquitto/mosquitto.conf");
+  const [command] = blocks("coming-from.md", "The move");
+  const report = await machine.run(`cd "$1"; ${command.replace("sudo ", "")}`, DOWNLOAD);
   assert.match(report, /anonymous clients get in without a password at 127.0.0.1:1883/);
   // A later run adds no listener either.
   await setUp(machine, "--phone", "http://127.0.0.1:81/x");
@@ -158,7 +162,8 @@ Deno.test("a mosquitto outside systemd must be stopped first, and is then conver
   );
   await machine.run(`pid=$(cat /run/mosquitto/mosquitto.pid); kill $pid
     while [ -d /proc/$pid ]; do sleep 0.05; done`);
-  assert.match(await setUp(machine, ...FROM_MOSQUITTO), /nothing starts it again/);
+  const report = await setUp(machine, "--from", "/etc/mosquitto/mosquitto.conf");
+  assert.match(report, /nothing starts it again/);
   assert.equal(await read(machine, `-p 1884 ${METER} -t a`), "kept\n");
 });
 
