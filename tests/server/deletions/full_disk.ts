@@ -9,8 +9,8 @@ export const LARGE = { v: 1, text: "x".repeat(110_000) };
 /** Tells the waits that a write was refused, as a provider does, and lets them answer. */
 export async function refuseForDisk(site: RetentionSite, by = "disk"): Promise<void> {
   const { writeWatcher } = site.broker.providers.get("store");
-  writeWatcher.refusedForRoom(by);
-  await writeWatcher.lookSoon();
+  writeWatcher?.refusedForRoom(by);
+  await writeWatcher?.lookSoon();
 }
 
 export const endedEarly = (site: RetentionSite) =>

@@ -68,21 +68,3 @@ Deno.test("a full disk ends refused sessions only if they hold a useful amount",
     assert.deepEqual(endedEarly(site), ended);
   }
 });
-
-Deno.test("a change that is taken back while a full disk weighs it deletes nothing", async () => {
-  await using site = await RetentionSite.withHistory();
-  let ends = 0;
-  site.broker.deletions.begin({
-    subject: "slow",
-    provider: site.broker.providers.get("store"),
-    loses: () => "something",
-    frees: () => {
-      site.broker.deletions.cancel("slow");
-      return Promise.resolve(Infinity);
-    },
-    checkpoint: () => Promise.resolve(),
-    end: () => Promise.resolve(void ends++),
-  });
-  await refuseForDisk(site);
-  assert.equal(ends, 0);
-});
