@@ -38,4 +38,5 @@ export async function assertEndsOnlyIfUseful(options) {
   await site.comesToHold(["channel:jobs__dlq", "rollup:hours"]);
   await refuseForDisk(site, "limit");
   await site.comesToHold([]);
+  assert.deepEqual(site.log.lines.filter(({ msg }) => /which deletions wait/.test(msg)), []);
 }

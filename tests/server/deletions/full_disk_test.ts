@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { left, subscribed } from "../../support/clients.ts";
 import { WireClient } from "../../support/wire.ts";
-import { DAY } from "../../support/server.ts";
+import { DAY, MINUTE } from "../../support/server.ts";
+import { until } from "../../support/wait.ts";
 import { assertEndsOnlyIfUseful, endedEarly, LARGE, refuseForDisk } from "./full_disk.ts";
 import { RetentionSite } from "./site.ts";
 
@@ -39,6 +40,27 @@ Deno.test("a full disk ends small waits that are useful together, but not the sm
   await site.reload(keeping("1h"));
   await refuseForDisk(site);
   assert.deepEqual(endedEarly(site), ["channel:a", "channel:c"]);
+});
+
+Deno.test("a full disk ends the wait of a rollup with many figures", async () => {
+  const columns = times(20, (n) => `v${n}`);
+  const keeping = (period) => ({
+    channels: undefined,
+    ingest:
+      `routes: [{filter: row/+, table: t, columns: {${columns.map((it) => `${it}: REAL`)}}, ` +
+      `rollups: [{table: hours, every: 1h, by: [_topic], values: [${columns}], retention_period: ${period}}]}]`,
+  });
+  await using site = new RetentionSite(keeping("30d"));
+  await site.start();
+  await site.publish(...times(1_000, (n) => [`row/${n}`, { v0: 1 }]));
+  await until("the figures", async () => {
+    await site.run(MINUTE);
+    return site.sql("SELECT * FROM hours").length === 1_000;
+  });
+  await site.run(2 * DAY);
+  await site.reload(keeping("2h"));
+  await refuseForDisk(site);
+  assert.deepEqual(endedEarly(site), ["rollup:hours"]);
 });
 
 Deno.test("a full disk takes the large messages that a channel has claimed, but no set points", async () => {

@@ -69,7 +69,10 @@ Deno.test("a change that is taken back while a full disk weighs it deletes nothi
 
 Deno.test("a wait that cannot be stored is a warning, unless its storage has closed", async () => {
   await using server = await InProcessServer.start({ defaults: 2027 });
-  const failures = [[new StorageClosed("closed"), 0], [new StorageFailure("failed", "broken"), 1]];
+  const failures = [[new StorageClosed("failed", "closed"), 0], [
+    new StorageFailure("failed", "broken"),
+    1,
+  ]];
   for (const [failure, warnings] of failures) {
     waitIn(server, { checkpoint: () => Promise.reject(failure) });
     await server.broker.deletions.stop();
