@@ -1,4 +1,4 @@
-import type { Provider } from "../../storage/contract.ts";
+import { type Provider, usedBytes } from "../../storage/contract.ts";
 
 /** From this part of `max_bytes` on, the buffers of bridges are cut, and evictions are near. */
 export const TIGHT_FROM = 3 / 4;
@@ -18,8 +18,8 @@ export class StorageRoom {
   beyond(share: number): number {
     if (this.#stopped) return -Infinity;
     if (this.#used === undefined) {
-      const { bytes, freeBytes = 0, waitingBytes } = this.provider.statistics();
-      this.#used = bytes - freeBytes + waitingBytes;
+      const statistics = this.provider.statistics();
+      this.#used = usedBytes(statistics) + statistics.waitingBytes;
     }
     return this.#used - share * (this.maxBytes ?? Infinity);
   }
