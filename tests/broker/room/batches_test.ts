@@ -53,6 +53,12 @@ Deno.test("a grown window outlasts partial batches, and shrinks when its client 
   assert.equal(reader.acknowledges(130, 1_000, 20).size, 500);
 });
 
+Deno.test("the short pauses of a quick client do not add up to a silence", () => {
+  const reader = connection();
+  for (let round = 0; round < 10; round++) reader.acknowledges(500, 100);
+  assert.equal(reader.size, 500);
+});
+
 Deno.test("a window that grew for small messages takes no more large ones", () => {
   assert.ok(!connection().acknowledges(500, 1_000).batches.allows(30, 3_000_000));
 });

@@ -124,3 +124,20 @@ overBoth(
   },
   ["memory"],
 );
+
+overBoth(
+  "a client that has yet to answer gets the time to read one large message",
+  {},
+  async (house) => {
+    using client =
+      (await durable(house, "x", { keepAlive: 0, properties: { receiveMaximum: 1 } })).client;
+    await subscribed(client, "x");
+    await burst(house, "x", 30);
+    await client.expectPublish("x");
+    await house.time.pass(12_000);
+    assert.equal(dropped(house), 0);
+    await house.time.pass(12_000);
+    assert.equal(dropped(house), 10);
+  },
+  ["memory"],
+);

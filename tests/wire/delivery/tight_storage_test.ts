@@ -1,6 +1,7 @@
 /** What borrowed room and restored backlogs give up when storage is tight, and what the alert blames. */
 import assert from "node:assert/strict";
 import { memory } from "../../../src/platform/memory/account.ts";
+import { subscribed } from "../../support/clients.ts";
 import { House, overBoth } from "../../support/house.ts";
 import {
   absent,
@@ -104,6 +105,56 @@ overBoth(
     await house.settled();
     assert.ok(usedShare(house) > 0.72 && usedShare(house) < 0.76, `${usedShare(house)} is used`);
     assert.equal(await kept(house, "small", 40), 40);
+  },
+  ["memory"],
+);
+
+overBoth(
+  "a restored queue that has caught up gets no burst buffer while its reader is away",
+  BOUNDED,
+  async (house) => {
+    using _reader = await lagging(house, "x");
+    await send(house, "x", 40);
+    await house.restart();
+    await kept(house, "x", 40);
+    await house.away("x");
+    await send(house, "x", 30, PICTURE, 40);
+    assert.ok(await kept(house, "x", 70) < 30);
+  },
+  ["memory"],
+);
+
+overBoth("a restored backlog stays whole when another queue overfills the burst buffer", {
+  ...BOUNDED,
+  ...LINE,
+  limits: `${BOUNDED.limits}\nburst_bytes: 5MiB`,
+}, async (house) => {
+  using _reader = await lagging(house, "x");
+  await send(house, "x", 100);
+  await house.restart();
+  await send(house, "x", 1, PICTURE, 100);
+  using other = await house.client({ keepAlive: 0, properties: { receiveMaximum: 1 } });
+  await subscribed(other, "other");
+  await send(house, "other", 130);
+  assert.equal(await kept(house, "x", 101), 101);
+}, ["memory"]);
+
+overBoth(
+  "a stop that disconnects a reader does not cut its restored backlog",
+  BOUNDED,
+  async (house) => {
+    using _reader = await lagging(house, "x");
+    await send(house, "x", 200);
+    await house.restart();
+    const properties = { sessionExpiry: 60, receiveMaximum: 1 };
+    using _back = await house.client({ clientId: "x", cleanStart: false, properties });
+    await house.broker.stopSessions();
+    await house.away("x");
+    await new Promise((settled) =>
+      house.providers.get("store").submit({ rows: [], bytes: 0, settled })
+    );
+    await house.settled();
+    assert.deepEqual(causes(house), []);
   },
   ["memory"],
 );
