@@ -49,6 +49,7 @@ move_from_mosquitto() {
   convert_for_good
   # Once saguin runs, it may acknowledge messages that mosquitto would lack.
   uninterrupted finish_move
+  finish_upgrade
   if [ -e "$ETC/ca.pem" ]; then copy_ca_to_backups; fi
   report
   end_changes

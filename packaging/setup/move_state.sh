@@ -122,11 +122,12 @@ undo_move() {
 
 restore_former_site() {
   if [ -e "$MOVE/cleared" ]; then
-    if [ -e "$MOVE/converted" ] && [ -e "$DATA/saguin.db" ]; then
-      # Clients may have reached saguin meanwhile.
+    if [ -e "$DATA/saguin.db" ]; then
+      # Clients may have reached saguin meanwhile, and after a power cut its owner may have worked on it.
       move_failed=$(mktemp -d "$DATA/failed-move-XXXXXX")
       move_database "$DATA" "$move_failed"
-      say "The database of this attempt stays in $move_failed, which you can delete." >&2
+      cp -a "$ETC/." "$move_failed/etc"
+      say "The files of this attempt stay in $move_failed, which you can delete." >&2
     fi
     rm -f "$MOVE/converted" "$DATA"/saguin.db* "$PENDING/admin.password" "$PENDING/moved" "$PENDING/notes"
     find "$ETC/" -mindepth 1 -delete
