@@ -46,7 +46,8 @@ export function changeSite(site: SiteFiles, wanted: SiteChoices): void {
   }
   if (remotePage && !present.remotePage) {
     if (!applies(site, { remotePage }, /^broker\.operations\.listen\./, openPage)) {
-      byHand += `Give broker.operations these listeners:\n${PAGE_LISTENERS}`;
+      byHand +=
+        `Free port 9443, or give broker.operations these listeners with another port:\n${PAGE_LISTENERS}`;
     }
   }
   const ownKeys = /^alerts\.broker$|^bridges\.phone\w*\.peer$/;
