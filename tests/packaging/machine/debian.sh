@@ -11,7 +11,7 @@ for kept in 'virtio/*' '*/virtio*' 'usb/*' 'scsi/s*' 'net/net_failover*' 'block/
   set -- "$@" "path-include=$modules/drivers/$kept"
 done
 system=systemd,systemd-sysv,udev,dbus,adduser,mount,kmod,tiny-initramfs,linux-image-amd64,iproute2,procps
-tools=openssl,sudo,curl,mosquitto-clients,socat,xz-utils,e2fsprogs,dosfstools,exfatprogs,ntfs-3g
+tools=openssl,sudo,curl,mosquitto,mosquitto-clients,socat,xz-utils,e2fsprogs,dosfstools,exfatprogs,ntfs-3g
 
 mmdebstrap --quiet --mode=unshare --variant=apt --include="$system,$tools" \
   --dpkgopt="$(printf '%s\n' "$@")" bookworm "$root"

@@ -25,7 +25,13 @@ export class Gateway extends QemuMachine {
   /** Boots with an empty USB disk, and installs the download. */
   async begin(diskType = "ext4") {
     await this.boot({ usbDisk: await makeUsbDisk(this.usbDisk, diskType) });
-    await this.#install();
+    await this.install();
+  }
+
+  async install() {
+    // Whatever waits for a missing disk then waits for ever, so no test has to measure time.
+    await this.run("echo DefaultDeviceTimeoutSec=infinity >>/etc/systemd/system.conf");
+    await this.type(DOWNLOADS[this.download].install);
   }
 
   /** Cuts the power, and boots from an empty card with the same USB disk. */
@@ -33,7 +39,7 @@ export class Gateway extends QemuMachine {
     await super[Symbol.asyncDispose]();
     await Deno.remove(join(this.folder, "card"));
     await this.boot({ name: "replacement", usbDisk: this.usbDisk, ...options });
-    await this.#install();
+    await this.install();
   }
 
   override boot(options) {
@@ -94,12 +100,6 @@ export class Gateway extends QemuMachine {
   override async [Symbol.asyncDispose]() {
     await super[Symbol.asyncDispose]();
     await Deno.remove(this.folder, { recursive: true });
-  }
-
-  async #install() {
-    // Whatever waits for a missing disk then waits for ever, so no test has to measure time.
-    await this.run("echo DefaultDeviceTimeoutSec=infinity >>/etc/systemd/system.conf");
-    await this.type(DOWNLOADS[this.download].install);
   }
 }
 

@@ -30,3 +30,5 @@ service commands User=root WorkingDirectory=/root ExecStart=/opt/guest/commands.
   '[Unit]' After=address.service
 service terminal Restart=always 'ExecStart=agetty --autologin pi --local-line ttyS1 115200 vt220'
 systemctl --quiet mask getty.target timers.target e2scrub_reap.service ldconfig.service
+# Only the test of the move wants a broker on the port.
+systemctl --quiet disable mosquitto.service
