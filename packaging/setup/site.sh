@@ -38,7 +38,7 @@ find_site() {
 # Succeeds if the owner wants a site on the data of the package's broker. No answer is a no.
 wants_used_site() {
   [ -z "$FROM" ] || return 1
-  [ "$HAS_CHOICES" = no ] || return 0
+  [ "$HAS_CHOICES $YES" = "no no" ] || return 0
   [ -t 0 ] || return 1
   say "The package's broker holds data. They can stay, and this machine's clients need no login afterwards either." >&2
   (confirm "Add logins and TLS for other machines, a login for the page, and daily backups?")
