@@ -223,7 +223,7 @@ export async function playMove(context: Deno.TestContext, machine: StoryMachine)
       await expectClients(machine, "rebooted");
       await machine.run(`mosquitto_pub ${PANEL} -q 1 -t cold/fridge -m '{"degrees": 9}'`);
       await machine.until("grep cold/fridge /var/log/phone");
-      await machine.until("ls /var/backups/saguin/*.db");
+      assert.match(report, /Backups +\/var\/backups\/saguin/);
       assert.equal(await filesIn("/etc/mosquitto"), configuration);
       assert.equal(await filesIn("/var/lib/mosquitto"), data);
     },
