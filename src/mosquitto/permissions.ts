@@ -13,7 +13,7 @@ import { AclRoles } from "./roles.ts";
 
 const ALERTS = "$SYS/alerts/#";
 
-interface WrittenRule {
+interface ConvertedRule {
   readonly topic?: string;
   readonly allow?: readonly string[];
   readonly deny?: readonly string[];
@@ -86,7 +86,7 @@ export class TranslatedAcl {
    * unless filters are narrowed.
    */
   hideAlerts(): void {
-    const roles = this.#roles.all as Map<string, readonly WrittenRule[]>;
+    const roles = this.#roles.all as Map<string, readonly ConvertedRule[]>;
     const hasDenials = [...roles.values()].flat().some(({ deny }) => deny?.includes("read"));
     for (const [name, rules] of roles) {
       const read = rules.flatMap(({ topic, allow }) =>
