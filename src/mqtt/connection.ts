@@ -508,14 +508,14 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
 
   // ------------------------------------------------------------------------- what the core sees
 
-  /**
-   * The number of unsent bytes. A closing connection returns Infinity, so that it gets no more
-   * messages. Otherwise a QoS 0 message would count as delivered but never be sent.
-   */
   get pausedMs(): number {
     return this.input.pausedMs;
   }
 
+  /**
+   * The number of unsent bytes. A closing connection returns Infinity, so that it gets no more
+   * messages. Otherwise a QoS 0 message would count as delivered but never be sent.
+   */
   get buffered(): number {
     return this.#state === "connected" ? this.output.buffered : Infinity;
   }
