@@ -30,7 +30,10 @@ is_sites_backup_dir() { [ "$SITE" = ours ] && [ "$1" = "$(site_fact backup_dir)"
 
 # Sets the four variables above, and backup_fault if the folder will not do.
 locate_backup_folder() {
-  if ! BACKUP_DIR_NOW=$(follow_own_links "$1"); then
+  # The site stores the folder without links, so a link in its path was made later. A typed path may have any.
+  if [ "$1" = "${TYPED_BACKUP_DIR-}" ] && ! is_sites_backup_dir "$1"; then
+    BACKUP_DIR_NOW=$(realpath -m -- "$1")
+  elif ! BACKUP_DIR_NOW=$(follow_own_links "$1"); then
     backup_fault="it is a link that others may have made. If it leads to the right folder, name that one"
     return 0
   fi

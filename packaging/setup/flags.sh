@@ -65,7 +65,10 @@ take_value() {
   esac
   case $1 in
   --phone) PHONE=$2 ;;
-  --backup-dir) BACKUP_DIR=$(absolute "$2") ;;
+  --backup-dir)
+    BACKUP_DIR=$(absolute "$2")
+    TYPED_BACKUP_DIR=$BACKUP_DIR
+    ;;
   --from) FROM=$(absolute "$2") ;;
   esac
 }

@@ -49,25 +49,28 @@ Deno.test("a site's backup folder", async (t) => {
     },
   );
 
-  await t.step("is not followed as a link on its disk", async () => {
+  await t.step("is not followed once it has become a link, but a typed link is", async () => {
     await setUp(machine, "--backup-dir=/mnt/usb/copies");
     await machine.run("mkdir /srv/mine; rm -r /mnt/usb/copies; ln -s /srv/mine /mnt/usb/copies");
     assert.match(await setUp(machine), /copies is a link that others may have made/);
-    await expectRefusal(machine, /is a link that others/, "--backup-dir=/mnt/usb/copies/below");
+    await expectRefusal(machine, /is a link that others/, "--backup-dir=/mnt/usb/copies");
     await expectRefusal(machine, /is a link that others/, "--secrets-on-fat");
     assert.equal(await machine.run("ls -A /srv/mine"), "");
+    await machine.run("mkdir /mnt/usb/volume; ln -s volume /mnt/usb/current");
+    const report = await setUp(machine, "--backup-dir=/mnt/usb/current/copies");
+    assert.match(report, /Backups +\/mnt\/usb\/volume\/copies\n/);
   });
 
   await t.step("and the data are said to be in an overlay at every run", async () => {
     await machine.run(
-      `rm /mnt/usb/copies; install -d -o saguin /mnt/usb/copies; systemctl stop saguin
+      `systemctl stop saguin
       for folder in /mnt/usb /var/lib; do
         layers=$(mktemp -d); mkdir $layers/upper $layers/work
         mount -t overlay -o lowerdir=$folder,upperdir=$layers/upper,workdir=$layers/work overlayroot $folder
       done`,
     );
     const report = await setUp(machine);
-    for (const what of ["data in /var/lib/saguin", "backups in /mnt/usb/copies"]) {
+    for (const what of ["data in /var/lib/saguin", "backups in /mnt/usb/volume/copies"]) {
       assert.match(report, new RegExp(`${what} are in memory.* reboot.\nAn overlay`));
     }
   });
