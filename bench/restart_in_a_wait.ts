@@ -57,7 +57,9 @@ for (const messages of [Math.ceil(MOST / 10), MOST]) {
     await retain(broker, messages);
     const plain = await restarts(broker);
     broker.configure(site(`tag: {type: ${type}}`));
-    await broker.reload();
+    // Copying the messages into a `latest` channel can take longer than the rig waits for a reload.
+    broker.signal("SIGHUP");
+    await broker.line(/msg="log level"/, 600_000);
     const waiting = await restarts(broker);
     const [ratio, byClock] = waiting.map((each, column) => each / plain[column]);
     const figures = [plain[0], waiting[0], ratio, byClock].map((each) => each.toFixed(2));
