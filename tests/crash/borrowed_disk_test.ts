@@ -38,14 +38,14 @@ Deno.test("D8.72 on a disk that another program keeps full, writes get the room 
   await absent(broker, "x");
   await send(broker, "x", 4_000, 2_500);
   disk.fill();
-  // The broker may learn of the full disk from a refusal.
   using writer = await WireClient.connected(broker.port);
-  await until("a stored picture", async () => {
-    await writer.publish({ topic: "log/x", payload: "x".repeat(50_000), qos: 1, packetId: 1 });
-    return (await writer.expect("puback")).reasonCode === 0;
-  });
-  await send(broker, "log/x", 40);
-  await send(broker, "log/x", 2, 300_000);
+  for (const bytes of [...Array(40).fill(50_000), 300_000, 300_000]) {
+    // The broker may learn of the full disk only from a refusal.
+    await until("a stored picture", async () => {
+      await writer.publish({ topic: "log/x", payload: "x".repeat(bytes), qos: 1, packetId: 1 });
+      return (await writer.expect("puback")).reasonCode === 0;
+    });
+  }
   const count = await kept(broker, "x", 4_000);
   assert.ok(count > 2_400 && count < 3_400, `${count} are kept`);
 });
