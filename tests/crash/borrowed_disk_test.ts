@@ -6,12 +6,13 @@ import { absent, kept, send } from "../support/waiting_readers.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
-function startOn(disk: SmallDisk): Promise<BrokerProcess> {
+function startOn(disk: SmallDisk, more = {}): Promise<BrokerProcess> {
   return BrokerProcess.start(
     (place) =>
       configurationText({ ...place, database: `${disk.path}/broker.db` }, {
         defaults: 2027,
         channels: "log: {type: append}",
+        ...more,
       }),
     undefined,
     () => disk.command(),
@@ -48,4 +49,14 @@ Deno.test("D8.72 on a disk that another program keeps full, writes get the room 
   }
   const count = await kept(broker, "x", 4_000);
   assert.ok(count > 2_400 && count < 3_400, `${count} are kept`);
+});
+
+Deno.test("D8.72 queues that fill a disk leave room for the largest message", async () => {
+  await using disk = await SmallDisk.mount("44m");
+  await using broker = await startOn(disk, { limits: "max_message_size: 5MiB" });
+  for (const reader of ["x", "y", "z"]) {
+    await absent(broker, reader);
+    await send(broker, reader, 300);
+  }
+  await send(broker, "log/x", 1, 5_000_000);
 });

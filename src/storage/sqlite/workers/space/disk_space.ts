@@ -52,12 +52,6 @@ const OPENING_BYTES = 32 * KIB;
  */
 const USABLE_LOG_BYTES = 128 * KIB;
 
-/**
- * The last part of the room for publishes is not offered to queues that borrow. The file never shrinks,
- * so the write-ahead log of a large write would lack that space for good.
- */
-const UNOFFERED_BYTES = KIB * KIB;
-
 const TRANSACTIONS_PER_MEASURE = 16;
 
 /** After a timeout, checkpoints do not wait for readers during `NO_WAIT_MS`. */
@@ -145,6 +139,7 @@ export class DiskSpace {
     private readonly filePath: string,
     private readonly say: Say,
     private readonly room: DiskRoom,
+    private readonly messageBytes: number,
   ) {
     this.#reserve = new ReserveFile(filePath);
     this.#pageSize = pragmaNumber(this.database, "page_size");
@@ -178,7 +173,8 @@ export class DiskSpace {
   #tellRoom(): void {
     this.#guarded(() => {
       const size = (name: string) => pragmaNumber(this.database, name) * this.#pageSize;
-      const most = this.#hasRefused ? 0 : this.#publishPages * this.#pageSize - UNOFFERED_BYTES;
+      // The file never shrinks, so queues that borrow must leave the log of the largest message its space.
+      const most = this.#hasRefused ? 0 : this.#publishPages * this.#pageSize - this.messageBytes;
       const growth = Math.max(0, most - size("page_count"));
       this.room.set(growth + size("freelist_count"), this.#hasRefused);
     });

@@ -276,7 +276,14 @@ export class SqliteWriter {
     );
     indexRecords(database, channels, this.say);
     const room = new DiskRoom(request.diskRoom);
-    this.#disk = new DiskSpace(database, this.#transactions, request.filePath, this.say, room);
+    this.#disk = new DiskSpace(
+      database,
+      this.#transactions,
+      request.filePath,
+      this.say,
+      room,
+      request.reserveBytes,
+    );
     this.#disk.start(request.lowSpace === true);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);
