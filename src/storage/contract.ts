@@ -161,11 +161,13 @@ export interface Provider {
   submit(entry: PublishEntry): void;
   /** Called at the beginning of each `submit`. It must not use the provider. */
   onSubmit?: (() => void) | undefined;
-  /**
-   * The bytes that must be deleted before the disk has room for the waiting publishes, or for a write
-   * that it has refused. Only SQLite has it, since a deletion in PostgreSQL makes no room for other tables.
-   */
-  readonly lackingDiskBytes?: number;
+  /** Only SQLite has it, since a deletion in PostgreSQL makes no room for other tables. */
+  readonly diskRoom?: {
+    /** What the disk and the database's free pages leave for publishes. */
+    readonly bytes: number;
+    /** What must be deleted for the waiting publishes, or for a write that the disk has refused. */
+    readonly lacking: number;
+  };
   /** Keeps publishes waiting for a deletion that makes room for them. Only databases have it. */
   publishAfter?(deletion: Promise<void>): void;
   /**

@@ -1,5 +1,6 @@
 /** Borrowed room on a real disk that fills. */
 import assert from "node:assert/strict";
+import { statfsSync } from "node:fs";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { absent, kept, send } from "../support/waiting_readers.ts";
@@ -19,18 +20,20 @@ function startOn(disk: SmallDisk, more = {}): Promise<BrokerProcess> {
   );
 }
 
-Deno.test("D8.72 a queue keeps all that fits on a small disk, and then yields to a channel", async () => {
-  await using disk = await SmallDisk.mount("20m");
+Deno.test("D8.72 queues take half of a small disk, and then yield to a channel", async () => {
+  await using disk = await SmallDisk.mount("24m");
   await using broker = await startOn(disk);
   await absent(broker, "x", "$share/g/x");
   await absent(broker, "y");
-  await send(broker, "x", 200);
-  assert.equal(await kept(broker, "x", 200), 200);
-  await send(broker, "y", 200);
-  await send(broker, "log/x", 190);
+  await send(broker, "x", 120);
+  assert.equal(await kept(broker, "x", 120), 120);
+  await send(broker, "y", 320);
+  const { bavail, bsize } = statfsSync(disk.outside("."));
+  assert.ok(bavail * bsize > 6_000_000, `${bavail * bsize} bytes are free`);
+  await send(broker, "log/x", 300);
   await send(broker, "log/x", 2, 1_000_000);
-  const count = await kept(broker, "y", 200);
-  assert.ok(count > 60 && count < 200, `${count} are kept`);
+  const count = await kept(broker, "y", 320);
+  assert.ok(count > 20 && count < 120, `${count} are kept`);
 });
 
 Deno.test("D8.72 on a disk that another program keeps full, writes get the room that they need", async () => {

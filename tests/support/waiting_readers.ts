@@ -72,8 +72,5 @@ export async function assertRestoredBacklogYields(
   await send(broker, "log/x", 155);
   assert.equal(await kept(broker, "valve", 1), 1);
   const count = await kept(broker, "x", 100);
-  assert.ok(
-    count >= 25 && count <= 34,
-    `${count} messages are left in three quarters of the storage`,
-  );
+  assert.ok(count >= 65 && count <= 82, `${count} messages are left`);
 }

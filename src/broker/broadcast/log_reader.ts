@@ -327,10 +327,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   /** Called at startup, when the session's queue and its in-flight messages are complete. */
-  restored(): void {
+  restored(wasConnected: boolean): void {
     // A kill can turn in-flight messages into queued ones, which count less towards the limit.
     const unrecorded = this.maybeSentBelow > 0 ? this.session.outbox.queueBytes / 2 : 0;
-    if (this.excess + unrecorded > 0) this.#useLoan().restored();
+    if (this.excess + unrecorded > 0) this.#useLoan().restored(wasConnected);
   }
 
   close(): void {

@@ -23,7 +23,7 @@ const CAUSES = {
   // A cache may still have an evicted message when its subscriber gets to it.
   storage_full: "up to % to full storage (max_bytes)",
   low_storage: "% to a lack of spare storage (max_bytes)",
-  disk_full: "% to a full disk",
+  disk_full: "% to a lack of disk space",
   low_memory: "% to a lack of memory (limits.memory)",
   too_large: "% to a client's Maximum Packet Size",
 };

@@ -97,9 +97,14 @@ export class Restoration {
       this.deps.routes,
       this.context,
     );
-    for (const session of this.#sessions.keys()) logReaders.of(session)!.restored();
-    for (const { name } of groups) this.deps.shares.get(name)?.backlog.restored();
-    this.context.bursts.room.started();
+    const wasConnected = ({ lifetime }: Session) =>
+      lifetime.login?.untilStop === true || lifetime.awaySince >= before;
+    for (const each of this.#sessions.keys()) logReaders.of(each)!.restored(wasConnected(each));
+    for (const { name } of groups) {
+      const group = this.deps.shares.get(name);
+      group?.backlog.restored(group.members.all.some(({ session }) => wasConnected(session)));
+    }
+    this.context.bursts.room.cutRestored();
   }
 
   /**

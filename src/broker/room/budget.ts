@@ -5,7 +5,7 @@ import type { Clock } from "../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
 import type { Loan } from "./loan.ts";
-import { type StorageRoom, TIGHT_FROM } from "./storage_room.ts";
+import type { StorageRoom } from "./storage_room.ts";
 
 /** The size to which borrowed room lets one queue or window grow. */
 export const LARGEST_BYTES = 16 * 1024 * 1024;
@@ -31,13 +31,10 @@ const STORED_MESSAGE_BYTES = 70;
 /** Cutting all queues to this part of the largest is cheaper than a search for each message. */
 export const CUT_TO = 15 / 16;
 
-/** How long readers may need to return after a start. Some clients back off for ten minutes. */
-export const RETURN_MS = 900_000;
+/** From this part of `max_bytes` on, the buffers of bridges are cut. */
+const TIGHT_FROM = 3 / 4;
 
-/** For so long, restored loans may exceed `storedSize` by this multiple of it. They may be bursts. */
-const RESTORED_CREDIT = 3;
-
-/** From this part of `max_bytes` on, the very first write after a start could evict. */
+/** From this part of `max_bytes` on, the next writes could evict. */
 const FULL_FROM = 15 / 16;
 
 /**
@@ -59,7 +56,6 @@ export class RoomBudget {
   readonly #borrowers = new Set<Loan>();
   readonly #memoryLimit: number;
   #storedBytes = 0;
-  #atStart = { storedBytes: 0, time: 0 };
   #storage: StorageRoom | undefined;
   #timer: Timer | undefined;
 
@@ -101,8 +97,15 @@ export class RoomBudget {
    * so it is what is still free below that half. That is a quarter of an otherwise empty provider.
    */
   get storedSize(): number {
-    const free = Math.max(0, -(this.#storage?.beyond(1 / 2) ?? -Infinity));
-    return free + Math.min(this.#atStart.storedBytes, RESTORED_CREDIT * free);
+    return Math.max(0, -(this.#storage?.beyond(1 / 2) ?? -Infinity));
+  }
+
+  /**
+   * A database file never shrinks, so others on its disk gain nothing from a recall. Loans therefore stop
+   * growing at about as much as is still free. Writes have room for half of that.
+   */
+  get mayGrowOnDisk(): boolean {
+    return this.#storedBytes < 2 * (this.#storage?.provider.diskRoom?.bytes ?? Infinity);
   }
 
   /** The most that one queue may borrow. */
@@ -113,12 +116,6 @@ export class RoomBudget {
   useStorage(storage: StorageRoom): void {
     this.#storage = storage;
     storage.watch(() => this.#review());
-  }
-
-  /** Call it when all queues are restored. */
-  started(): void {
-    this.#atStart = { storedBytes: this.#storedBytes, time: this.clock.monotonic() };
-    this.#cutRestored(FULL_FROM);
   }
 
   get isStorageTight(): boolean {
@@ -157,15 +154,18 @@ export class RoomBudget {
 
   #review(): void {
     this.makeRoom();
-    this.#cutRestored(TIGHT_FROM);
+    this.cutRestored();
     const lacking = this.#storedBytes > 0 ? this.#storage!.lackingOnDisk : 0;
     if (lacking === 0) return;
     this.#free(lacking, this.#storedLoans, borrowedBy, (loan, to) => loan.recall(to, "disk_full"));
   }
 
   /** A provider evicts by age, so the backlogs of absent readers would cost others their messages. */
-  #cutRestored(share: number): void {
-    const beyond = this.restored.size > 0 ? this.#storage!.beyond(share) : 0;
+  cutRestored(): void {
+    if (this.restored.size === 0) return;
+    // A write to memory does not wait for the cut.
+    const ahead = this.#storage!.provider.kind === "memory" ? this.limits.maxMessageSize : 0;
+    const beyond = this.#storage!.beyond(FULL_FROM) + ahead;
     if (beyond <= 0) return;
     this.#free(beyond, [...this.restored], (loan) => loan.unclaimed, (loan, to) => loan.cut(to));
   }
@@ -215,7 +215,6 @@ export class RoomBudget {
   #reviewLater(): void {
     this.#timer ??= this.timers.after(REVIEW_MS, () => {
       this.#timer = undefined;
-      if (this.clock.monotonic() - this.#atStart.time > RETURN_MS) this.#atStart.storedBytes = 0;
       this.#storage?.changed();
       this.#review();
       if (memory.slowing) {

@@ -3,7 +3,6 @@ import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { type BurstKey, type Bursts, PLACE_BYTES, readingMs, UNSEEN_BYTES } from "../bursts.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
-import { RETURN_MS } from "./budget.ts";
 
 /**
  * The interval in ms at which the broker checks that a client is still reading. If
@@ -11,8 +10,11 @@ import { RETURN_MS } from "./budget.ts";
  */
 const CHECK_MS = 5_000;
 
-/** How long a restored queue waits for its client once its excess has doubled. */
-const SHORT_RETURN_MS = 30_000;
+/**
+ * How long a restored queue may grow while its client is away. Clients back off while the broker is
+ * down, some for ten minutes.
+ */
+const RETURN_MS = { least: 30_000, most: 900_000 };
 
 /** The part of `PLACE_BYTES` that a `Loan` itself holds. */
 const LOAN_PLACE_BYTES = 32;
@@ -67,9 +69,10 @@ export interface Borrower {
  *   |                                             ^  |       or the buffer is full
  *   |                        grows, reader reads  |  v
  *   +------------- grows, reader away -------> borrowing --- recalled ---> drops its oldest
- *                                                 ^
- * start --> restored --- grows, and the reader stays away too long
- *              +-------- storage is tight, reader away ---> drops its oldest
+ *                                               ^  ^
+ * start -- reader had left before the stop -----+  |
+ *   +--> restored --- grows, and the reader stays away too long
+ *           +-------- evictions are near, reader away ---> drops its oldest
  * ```
  *
  * A queue that may not borrow drops instead. Each state ends when the queue is back within its limit.
@@ -93,8 +96,6 @@ export class Loan {
   #onTrust = 0;
   /** The excess at the start, while the queue is restored and may grow. */
   #restoredExcess: number | undefined;
-  /** True while the borrowed room is only what a start assumed, and may stand for a burst. */
-  #assumed = false;
 
   /** `overhead` is the extra bytes that each delivery counts towards the size limit. */
   constructor(
@@ -144,10 +145,11 @@ export class Loan {
    * Called at the broker's start for a queue that may have been above its limit. It keeps its
    * messages, and may grow until its client returns. One that is larger than the burst buffer may not,
    * or repeated restarts would let it grow without end.
+   * @param wasConnected true if the reader was connected at the stop, so that this was a burst
    */
-  restored(): void {
+  restored(wasConnected: boolean): void {
     this.bursts.room.restored.add(this);
-    this.#borrowAgain();
+    if (!wasConnected) this.#borrowAgain();
     const { excess } = this.list;
     if (excess <= this.bursts.limits.burstBytes) this.#restoredExcess = Math.max(0, excess);
   }
@@ -156,16 +158,15 @@ export class Loan {
   #borrowAgain(): void {
     const { list, bursts: { room, limits } } = this;
     const bytes = Math.floor(Math.min(list.excess, room.mostForOne, room.left(list.isStored)));
-    if (bytes <= 0 || list.excess - bytes > limits.sessionQueueBytes) return;
-    this.#assumed = true;
-    this.#borrow(bytes);
+    if (bytes > 0 && list.excess - bytes <= limits.sessionQueueBytes) this.#borrow(bytes);
   }
 
   /** Called when a delivery of `bytes` was added to a queue that is above its size limit. */
   added(key: BurstKey, bytes: number): void {
     const { bursts, granted, inBurstBuffer: before, reader: { progress } } = this;
     if (!granted && before === 0) {
-      const refusal = this.#refusal;
+      const isDiskShort = this.isStored && !bursts.room.mayGrowOnDisk;
+      const refusal = this.#refusal ?? (isDiskShort ? "disk_full" : undefined);
       return refusal ? this.#dropTo(0, refusal) : this.#borrowRest();
     }
     if (progress !== this.#seenAt) this.#onTrust = 0;
@@ -227,9 +228,7 @@ export class Loan {
     if (this.#borrowed <= most) return;
     const ofBurst = Math.max(this.list.excess, this.#burst);
     this.#borrow(most - this.#borrowed);
-    const isBurst = this.#assumed && (this.reader.connected || this.#burst > 0);
-    // Only a full disk takes messages from what may be a burst, because writes would fail.
-    if (!isBurst || cause === "disk_full") this.#dropTo(ofBurst, cause);
+    this.#dropTo(ofBurst, cause);
   }
 
   #dropTo(excess: number, cause: SubscriberLossCause): void {
@@ -247,7 +246,6 @@ export class Loan {
   #borrowRest(): void {
     const { room } = this.bursts;
     const missing = this.list.excess - this.#burst;
-    this.#assumed = false;
     if (missing <= 0) return;
     this.#borrow(missing);
     this.recall(room.mostForOne, "queue_full");
@@ -302,6 +300,6 @@ export class Loan {
     if (restored === undefined) return 0;
     // After a kill, an abandoned queue is a little above its limit too, since its last drops were
     // not stored. It must not fill the storage, so the long wait ends when the excess has doubled.
-    return this.#burst > restored ? SHORT_RETURN_MS : RETURN_MS;
+    return this.#burst > restored ? RETURN_MS.least : RETURN_MS.most;
   }
 }

@@ -1,8 +1,5 @@
 import { type Provider, usedBytes } from "../../storage/contract.ts";
 
-/** From this part of `max_bytes` on, the buffers of bridges are cut, and evictions are near. */
-export const TIGHT_FROM = 3 / 4;
-
 /** Measures the room in the sessions' provider, and frees that of dropped messages. */
 export class StorageRoom {
   #used: number | undefined;
@@ -25,7 +22,7 @@ export class StorageRoom {
   }
 
   get lackingOnDisk(): number {
-    return this.#stopped ? 0 : this.provider.lackingDiskBytes ?? 0;
+    return this.#stopped ? 0 : this.provider.diskRoom?.lacking ?? 0;
   }
 
   /** The bytes of dropped messages that are yet to be deleted. */

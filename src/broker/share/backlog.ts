@@ -123,8 +123,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /** Called at startup, when the queue is complete. */
-  restored(): void {
-    if (this.excess > 0) this.#loan.restored();
+  restored(wasConnected: boolean): void {
+    if (this.excess > 0) this.#loan.restored(wasConnected);
   }
 
   /** The requeue must already be recorded in storage. */

@@ -492,8 +492,9 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return { ...super.statistics(), failedChecksums: this.#failedChecksums };
   }
 
-  get lackingDiskBytes(): number {
-    return this.#diskRoom.lacking(this.opened().writes.waiting.bytes);
+  get diskRoom(): { bytes: number; lacking: number } {
+    const room = this.#diskRoom;
+    return { bytes: room.bytes, lacking: room.lacking(this.opened().writes.waiting.bytes) };
   }
 
   protected measure(): Measured {

@@ -141,8 +141,8 @@ Deno.test("borrowed room outlasts a stop and a kill", async () => {
   await absent(house, "member", "$share/g/x");
   await send(house, "x", 60);
   const before = borrowed(house);
-  await using killed = await house.killed();
-  await house.restart();
+  await using killed = await house.killed(1_000);
+  await house.restart(1_000);
   for (const each of [house, killed]) {
     assert.equal(borrowed(each), before);
     await send(each, "x", 5, PICTURE, 60);

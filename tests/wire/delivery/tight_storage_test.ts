@@ -47,14 +47,14 @@ for (const [filter, line] of [["x", {}], [SHARE, {}], ["x", LINE]]) {
 
 for (const line of [{}, LINE]) {
   const name = `${line === LINE ? "with" : "without"} the line`;
-  overBoth(`D8.70 a restored backlog is whole below three quarters, ${name}`, {
+  overBoth(`D8.70 a restored backlog is whole until evictions are near, ${name}`, {
     ...BOUNDED,
     ...line,
   }, async (house) => {
     using _reader = await lagging(house, "x");
     await send(house, "x", 100);
     await house.restart();
-    await send(house, "log/x", 70);
+    await send(house, "log/x", 125);
     assert.equal(await kept(house, "x", 100), 100);
     assert.equal(house.broker.context.bursts.room.restored.size, 0);
   }, ["memory"]);
@@ -69,7 +69,7 @@ overBoth(
     await house.restart();
     const properties = { sessionExpiry: 60, receiveMaximum: 1 };
     using _back = await house.client({ clientId: "x", cleanStart: false, properties });
-    await send(house, "log/x", 10);
+    await send(house, "log/x", 40);
     assert.equal(await kept(house, "x", 200), 200);
   },
   ["memory"],
@@ -101,9 +101,9 @@ overBoth(
     using _twin = await lagging(house, "twin", "+");
     await send(house, "x", 100);
     await house.restart();
-    await send(house, "log/x", 60);
+    await send(house, "log/x", 105);
     await house.settled();
-    assert.ok(usedShare(house) > 0.72 && usedShare(house) < 0.76, `${usedShare(house)} is used`);
+    assert.ok(usedShare(house) > 0.9 && usedShare(house) < 0.94, `${usedShare(house)} is used`);
     assert.equal(await kept(house, "small", 40), 40);
   },
   ["memory"],
@@ -148,6 +148,7 @@ overBoth(
     await house.restart();
     const properties = { sessionExpiry: 60, receiveMaximum: 1 };
     using _back = await house.client({ clientId: "x", cleanStart: false, properties });
+    await send(house, "log/x", 40);
     await house.broker.stopSessions();
     await house.away("x");
     await new Promise((settled) =>
@@ -159,27 +160,33 @@ overBoth(
   ["memory"],
 );
 
-for (const waitMs of [0, 901_000]) {
+for (const filter of ["x", SHARE]) {
+  const options = { ...BOUNDED, ...LINE };
   overBoth(
-    `D8.71 a restored loan is returned before half of max_bytes is used, ${waitMs} ms after the start`,
-    {
-      ...BOUNDED,
-      ...LINE,
-    },
+    `D8.71 a restored loan of ${filter} is returned before half is used`,
+    options,
     async (house) => {
-      await absent(house, "x");
+      await absent(house, "x", filter);
       await send(house, "x", 60);
-      await house.restart();
-      await send(house, "log/x", 35);
-      assert.deepEqual(causes(house), []);
-      if (waitMs > 0) await house.time.leap(waitMs);
-      else await send(house, "log/x", 55);
+      await house.restart(1_000);
+      await send(house, "log/x", 90);
       await house.settled();
       assert.deepEqual(causes(house), OF_STORAGE);
       assert.ok(usedShare(house) < 0.5, `${usedShare(house)} is used`);
     },
     ["memory"],
   );
+
+  overBoth(`D8.70 a restored burst of ${filter} is no loan`, options, async (house, provider) => {
+    using _reader = await lagging(house, "x", filter);
+    await send(house, "x", 60);
+    await using killed = provider === "sqlite" ? await house.killed(1_000) : undefined;
+    await house.restart(1_000);
+    for (const started of killed ? [killed, house] : [house]) {
+      await send(started, "log/x", 90);
+      assert.equal(await kept(started, "x", 60), 60);
+    }
+  });
 }
 
 for (const filter of ["x", SHARE]) {
@@ -198,11 +205,11 @@ for (const filter of ["x", SHARE]) {
     await absent(house, "x", filter);
     await send(house, "x", 60);
     const lacks = [5 * PICTURE];
-    Object.defineProperty(house.providers.get("store"), "lackingDiskBytes", {
-      get: () => lacks.pop() ?? 0,
+    Object.defineProperty(house.providers.get("store"), "diskRoom", {
+      get: () => ({ bytes: 0, lacking: lacks.pop() ?? 0 }),
     });
     await house.time.pass(3_000);
-    assert.deepEqual(causes(house), ["a full disk"]);
+    assert.deepEqual(causes(house), ["a lack of disk space"]);
     assert.equal(await kept(house, "x", 60), 53);
   });
 }
