@@ -31,12 +31,12 @@ const FEW_RECORDS = 8;
  *                          ^----------------------------------'          the history's end
  *                                        begin
  *
- * Only while it `mayGoBack` is it noted what its filters have. A beginning `AT_THE_END` or a start
- * without a beginning leads straight to finishing. The cursor drops this object once it `isOver`.
+ * It collects the records that its filters meet only while it `mayGoBack`. A beginning `AT_THE_END`, or a
+ * start without a beginning, leads straight to finishing. The cursor drops this object once it `isOver`.
  *
  * Each filter:
  *
- *            expect            settle           a return from `#turnedAt` or beyond
+ *            expect            settle           it goes back from `#turnedAt` or later
  *     none ---------> expected -------> behind -------------------------------------> level
  *       ^----------------' '------------------------------------------------------------^
  *        settle, if refused              settle, if it does not go back
