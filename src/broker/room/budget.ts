@@ -31,9 +31,6 @@ const STORED_MESSAGE_BYTES = 70;
 /** Cutting all queues to this part of the largest is cheaper than a search for each message. */
 export const CUT_TO = 15 / 16;
 
-/** From this part of `max_bytes` on, the buffers of bridges are cut. */
-const TIGHT_FROM = 3 / 4;
-
 /** From this part of `max_bytes` on, the next writes could evict. */
 const FULL_FROM = 15 / 16;
 
@@ -118,8 +115,9 @@ export class RoomBudget {
     storage.watch(() => this.#review());
   }
 
+  /** True from three quarters of `max_bytes` on, where the buffers of bridges are cut. */
   get isStorageTight(): boolean {
-    return this.#storage !== undefined && this.#storage.beyond(TIGHT_FROM) >= 0;
+    return this.#storage !== undefined && this.#storage.beyond(3 / 4) >= 0;
   }
 
   /** Returns what is not lent, which is negative if too much is. */

@@ -80,10 +80,10 @@ export interface Borrower {
  * without borrowed room.
  */
 export class Loan {
+  inBurstBuffer = 0;
+  borrowed = 0;
   readonly #keys = new Fifo<BurstKey>();
   readonly #sizes = new Fifo<number>();
-  #burst = 0;
-  #borrowed = 0;
   #largest = 0;
   #checkTimer: Timer | undefined;
   /**
@@ -105,16 +105,8 @@ export class Loan {
     private readonly overhead: number,
   ) {}
 
-  get inBurstBuffer(): number {
-    return this.#burst;
-  }
-
   get memoryBytes(): number {
     return LOAN_PLACE_BYTES * this.#keys.length;
-  }
-
-  get borrowed(): number {
-    return this.#borrowed;
   }
 
   get borrowedMessages(): number {
@@ -133,7 +125,7 @@ export class Loan {
    */
   get granted(): boolean {
     const { reader, bursts: { limits } } = this;
-    if (this.#burst > 0) {
+    if (this.inBurstBuffer > 0) {
       return reader.progress !== this.#seenAt ||
         this.#onTrust < trustedBytes(limits);
     }
@@ -174,7 +166,7 @@ export class Loan {
     this.#onTrust += bytes + PLACE_BYTES;
     this.#keys.push(key);
     this.#sizes.push(bytes);
-    this.#burst += bytes + this.overhead;
+    this.inBurstBuffer += bytes + this.overhead;
     this.#largest = Math.max(this.#largest, bytes);
     bursts.count(key, bytes, 1);
     if (this.#checkTimer === undefined) {
@@ -198,25 +190,25 @@ export class Loan {
   /** Called when the delivery queue has become shorter. */
   taken(): void {
     const { list } = this;
-    if (list.excess + this.#borrowed <= 0) {
+    if (list.excess + this.borrowed <= 0) {
       this.bursts.room.restored.delete(this);
       this.#restoredExcess = undefined;
     }
-    while (this.#burst > 0) {
-      const rest = this.#burst - this.#sizes.peek()! - this.overhead;
+    while (this.inBurstBuffer > 0) {
+      const rest = this.inBurstBuffer - this.#sizes.peek()! - this.overhead;
       if (rest < list.excess && this.#keys.length <= list.length) return;
       this.#leaveBuffer();
     }
-    if (this.#borrowed === 0) return;
-    const unused = list.length === 0 ? this.#borrowed : Math.min(this.#borrowed, -list.excess);
+    if (this.borrowed === 0) return;
+    const unused = list.length === 0 ? this.borrowed : Math.min(this.borrowed, -list.excess);
     if (unused > 0) this.#borrow(-unused);
   }
 
   /** The newest delivery is never dropped. */
   shrinkBurst(most: number): void {
-    if (this.#burst <= most) return;
+    if (this.inBurstBuffer <= most) return;
     const refusal = this.#refusal;
-    while (this.#burst > most) {
+    while (this.inBurstBuffer > most) {
       if (refusal && this.list.length > 1 && this.list.excess > 0) this.list.dropOldest(refusal);
       else this.#leaveBuffer();
     }
@@ -225,9 +217,9 @@ export class Loan {
 
   /** Drops the oldest messages, until the queue borrows at most `most` bytes. */
   recall(most: number, cause: SubscriberLossCause): void {
-    if (this.#borrowed <= most) return;
-    const ofBurst = Math.max(this.list.excess, this.#burst);
-    this.#borrow(most - this.#borrowed);
+    if (this.borrowed <= most) return;
+    const ofBurst = Math.max(this.list.excess, this.inBurstBuffer);
+    this.#borrow(most - this.borrowed);
     this.#dropTo(ofBurst, cause);
   }
 
@@ -245,7 +237,7 @@ export class Loan {
   /** Borrows room for all that neither the limit nor the burst buffer covers. */
   #borrowRest(): void {
     const { room } = this.bursts;
-    const missing = this.list.excess - this.#burst;
+    const missing = this.list.excess - this.inBurstBuffer;
     if (missing <= 0) return;
     this.#borrow(missing);
     this.recall(room.mostForOne, "queue_full");
@@ -253,16 +245,16 @@ export class Loan {
   }
 
   #borrow(bytes: number): void {
-    this.#borrowed += bytes;
+    this.borrowed += bytes;
     this.list.raiseLimit?.(bytes);
     this.bursts.room.count(this, bytes);
   }
 
   #leaveBuffer(): void {
     const bytes = this.#sizes.shift()!;
-    this.#burst -= bytes + this.overhead;
+    this.inBurstBuffer -= bytes + this.overhead;
     this.bursts.count(this.#keys.shift()!, bytes, -1);
-    if (this.#burst > 0) return;
+    if (this.inBurstBuffer > 0) return;
     this.bursts.users.delete(this);
     this.#checkTimer?.cancel();
     this.#checkTimer = undefined;
@@ -300,6 +292,6 @@ export class Loan {
     if (restored === undefined) return 0;
     // After a kill, an abandoned queue is a little above its limit too, since its last drops were
     // not stored. It must not fill the storage, so the long wait ends when the excess has doubled.
-    return this.#burst > restored ? RETURN_MS.least : RETURN_MS.most;
+    return this.inBurstBuffer > restored ? RETURN_MS.least : RETURN_MS.most;
   }
 }
