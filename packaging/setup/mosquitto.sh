@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 # Finds out how mosquitto runs on this machine, and which units go with it.
 
-# Sets MOSQUITTO_IS_SERVICE, MOSQUITTO_PID, MOSQUITTO_RUNS_AS, MOSQUITTO_IS_EVERYWHERE and BUSY_PORTS, or refuses.
+# Sets MOSQUITTO_IS_SERVICE, MOSQUITTO_PID, MOSQUITTO_IS_EVERYWHERE and BUSY_PORTS, or refuses.
 find_mosquitto() {
-  MOSQUITTO_IS_SERVICE=no MOSQUITTO_PID=0 MOSQUITTO_RUNS_AS='' MOSQUITTO_IS_EVERYWHERE=no
+  MOSQUITTO_IS_SERVICE=no MOSQUITTO_PID=0 MOSQUITTO_IS_EVERYWHERE=no
   mosquitto_main=$(unit_pid mosquitto.service)
   refuse_other_mosquitto "$mosquitto_main"
   if [ -n "$(systemctl show -p FragmentPath --value mosquitto.service)" ]; then
@@ -20,14 +20,39 @@ find_mosquitto() {
         >>"$WORK/concerns"
     fi
   fi
-  if [ "$MOSQUITTO_PID" != 0 ]; then
-    MOSQUITTO_RUNS_AS=$(awk '/^(Uid|Gid):/ { print $3 }' "/proc/$MOSQUITTO_PID/status" | xargs)
-  fi
   # Versions differ in where they listen without a listener line. This is 0.0.0.0:1883.
   if sockets_of "$MOSQUITTO_PID" | grep -qx 00000000:075B; then MOSQUITTO_IS_EVERYWHERE=yes; fi
   BUSY_PORTS=$(listening_sockets | cut -d ' ' -f 1 | as_ports |
     grep -vxF "$(ports_of "$MOSQUITTO_PID" && ports_of "$(service_pid)")" | xargs)
 }
+
+# Sets MOSQUITTO_DATABASE, and MOSQUITTO_STATE as src/cli/setup/mosquitto/saving.ts describes it. The file does not tell
+# whether the process saves: it may have been edited since, or the disk may be full. SIGUSR1 makes mosquitto save,
+# and does nothing without persistence.
+ask_mosquitto_to_save() {
+  MOSQUITTO_STATE=stopped MOSQUITTO_DATABASE=
+  [ "$MOSQUITTO_PID" != 0 ] || return 0
+  MOSQUITTO_STATE=unsaved
+  MOSQUITTO_DATABASE=$(step mosquitto-database "$MOSQUITTO_FILE")
+  [ -n "$MOSQUITTO_DATABASE" ] && catches_usr1 "$MOSQUITTO_PID" || return 0
+  mosquitto_before=$(stamp_of "$MOSQUITTO_DATABASE") mosquitto_idle=0
+  say "Asking mosquitto to save its data."
+  kill -USR1 "$MOSQUITTO_PID"
+  # It writes a file beside the database and then renames that. The time for which it has that open does not count.
+  while [ "$(stamp_of "$MOSQUITTO_DATABASE")" = "$mosquitto_before" ]; do
+    [ $mosquitto_idle -lt 25 ] || return 0
+    find "/proc/$MOSQUITTO_PID/fd" -type l -printf '%l\n' 2>/dev/null | grep -qF "/${MOSQUITTO_DATABASE##*/}." ||
+      mosquitto_idle=$((mosquitto_idle + 1))
+    sleep 0.2
+  done
+  MOSQUITTO_STATE=saves
+}
+
+# The signal would end a mosquitto that is still loading its database.
+catches_usr1() { grep -qs '^SigCgt:.*[2367abef]..$' "/proc/$1/status"; }
+
+# Prints what changes whenever a file is written, or nothing if it is missing.
+stamp_of() { TZ=UTC stat -Lc '%i %y' "$1" 2>/dev/null || :; }
 
 # refuse_other_mosquitto SERVICE-PID. The ports of a container need not show here, but its processes do.
 refuse_other_mosquitto() {

@@ -43,9 +43,9 @@ move_from_mosquitto() {
   write_moved_site
   if [ "$MOSQUITTO_IS_SERVICE" = yes ]; then
     say "Stopping mosquitto.service."
-    systemctl stop mosquitto.service
+    stop_mosquitto
   fi
-  MOSQUITTO_RUNS_AS=
+  if stop_lost_data; then MOSQUITTO_STATE=lost; else MOSQUITTO_STATE=stopped; fi
   convert_for_good
   # Once saguin runs, it may acknowledge messages that mosquitto would lack.
   uninterrupted finish_move
@@ -63,6 +63,7 @@ plan_move() {
   : >"$WORK/concerns"
   find_mosquitto
   plan_certificates
+  ask_mosquitto_to_save
   say "Converting $MOSQUITTO_FILE for a trial."
   try_move
   if [ "$(site_fact data)" = yes ]; then
@@ -91,7 +92,8 @@ plan_move() {
   if [ -t 0 ]; then try_move; fi
 }
 
-as_list() { sed 's/^/  - /'; }
+# An indented line belongs to the one before it.
+as_list() { sed -e 's/^ /     /' -e t -e 's/^/  - /'; }
 
 try_move() {
   convert nothing
@@ -105,7 +107,7 @@ convert() {
   if [ "$TLS" = yes ]; then move_page=$REMOTE_PAGE; fi
   printf %s "$PHONE" >"$WORK/phone"
   step mosquitto --write="$1" --file="$MOSQUITTO_FILE" --etc="$ETC" --data="$DATA" --hook="$MOVE/hook" \
-    --runs-as="$MOSQUITTO_RUNS_AS" --everywhere="$MOSQUITTO_IS_EVERYWHERE" --busy-ports="$BUSY_PORTS" \
+    --state="$MOSQUITTO_STATE" --everywhere="$MOSQUITTO_IS_EVERYWHERE" --busy-ports="$BUSY_PORTS" \
     --backup-dir="${BACKUP_DIR:-$DEFAULT_BACKUP_DIR}" --backup-files="$BACKUP_FILES" --tls="$TLS" \
     --remote-page="$move_page" --phone-file="$WORK/phone" >"$WORK/converted"
 }
@@ -133,10 +135,11 @@ write_moved_site() {
 convert_for_good() {
   say "Converting mosquitto's data."
   convert all
-  # The trial saw only what mosquitto had saved by then.
-  if [ "$MOVE_IS_AGREED" = no ] && [ -n "$(fact concern "$WORK/converted")" ]; then
+  # Clients went on working after the trial, and mosquitto may have failed to save at its stop.
+  fact concern "$WORK/converted" | grep -vxFf "$WORK/concerns" >"$WORK/new-concerns" || :
+  if [ "$MOVE_IS_AGREED" = no ] && [ -s "$WORK/new-concerns" ]; then
     die "mosquitto's latest data need your attention. To move all the same, add --yes." \
-      "$(fact concern "$WORK/converted" | as_list)"
+      "$(as_list <"$WORK/new-concerns")"
   fi
   # A run that only finishes this one must still say these things.
   write_file "$PENDING/notes" root:root 600 <"$WORK/notes"
@@ -150,12 +153,12 @@ report_move() {
   say ""
   fact note "$WORK/converted"
   if [ -e "$MOVE/has-data" ]; then say "The database of the package's broker stays as a backup in $(cat "$MOVE/aside")."; fi
-  if [ -n "$(fact concern "$WORK/converted")" ]; then
-    say "" "What needs your attention:"
-    fact concern "$WORK/converted" | as_list
+  if [ -s "$WORK/new-concerns" ]; then
+    say "" "What needs your attention, besides the points of the trial:"
+    as_list <"$WORK/new-concerns"
   fi
   if [ "$MOSQUITTO_IS_SERVICE" = yes ]; then
-    say "" "mosquitto is disabled, and its files are unchanged. To go back to it, with the data that it had at its stop:" \
+    say "" "mosquitto is disabled, and its files are unchanged. To go back to it, with the data that it last saved:" \
       "  sudo systemctl disable --now saguin" "  sudo rm $MOSQUITTO_DROP_IN" "  sudo systemctl daemon-reload" \
       "  sudo systemctl enable --now mosquitto"
   else

@@ -6,7 +6,7 @@
 #   enabled     the brokers that were enabled           aside          where the former database is
 #   service     mosquitto.service is what moves         has-data       that database holds something
 #   cleared     the database in $DATA is the move's     converted      saguin may start
-#   hook        the script for certbot
+#   hook        the script for certbot                  before-stop    mosquitto's process and database
 
 begin_move() {
   move_new=$MOVE.new
@@ -38,6 +38,20 @@ watch_move() {
   setsid sh -c 'while [ -d "$1" ] && [ -d "/proc/$2" ]; do sleep 0.5; done
     [ -d "$1" ] && flock /run/saguin-setup.lock true && exec sh "$3" --settle-move' \
     sh "$MOVE" $$ "$SCRIPT" </dev/null >/dev/null 2>&1 9>&- &
+}
+
+stop_mosquitto() {
+  if [ "$MOSQUITTO_PID" != 0 ]; then
+    say "process $(unit_pid mosquitto.service)" "path $MOSQUITTO_DATABASE" "stamp $(stamp_of "$MOSQUITTO_DATABASE")" |
+      write_file "$MOVE/before-stop" root:root 600
+  fi
+  systemctl stop mosquitto.service
+}
+
+# Succeeds if the process has ended without writing its database.
+stop_lost_data() {
+  [ -e "$MOVE/before-stop" ] && [ "$(unit_pid mosquitto.service)" != "$(fact process "$MOVE/before-stop")" ] &&
+    [ "$(stamp_of "$(fact path "$MOVE/before-stop")")" = "$(fact stamp "$MOVE/before-stop")" ]
 }
 
 clear_site_for_move() {
@@ -110,6 +124,9 @@ undo_move() {
       say "The move is taken back, and mosquitto runs." >&2
     else
       warn "mosquitto.service does not start again; see journalctl -u mosquitto"
+    fi
+    if stop_lost_data; then
+      warn "mosquitto did not save at its stop, so it has lost the retained messages and sessions that were only in its memory"
     fi
   fi
   sed '/^saguin\.service$/,$d' "$MOVE/units" | start_units

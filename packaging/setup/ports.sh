@@ -36,6 +36,11 @@ refuse_port() {
   if [ "$ports_name" = mosquitto ] && [ -z "$MOSQUITTO_FILE" ]; then
     ports_advice="$ports_advice
 To take over its clients and data instead, run the setup with --from /etc/mosquitto."
+  elif [ "$ports_name" = mosquitto ] && [ "$2" = "$(unit_pid mosquitto.service)" ]; then
+    ports_file=$(file_of_process "$2")
+    if [ -f "$ports_file" ] && ! is_same_file "$ports_file" "$MOSQUITTO_FILE"; then
+      ports_advice="It uses $ports_file as its main file. To move it, run the setup with --from $ports_file."
+    fi
   fi
   die "$ports_name (process $2${ports_unit:+ of $ports_unit}) has port $1, so nothing was changed." "$ports_advice"
 }

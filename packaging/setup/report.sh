@@ -55,11 +55,8 @@ report_addresses() (
 )
 
 report_site() {
-  if [ -e "$MOVED_MARK" ]; then
-    report_line "MQTT users" "those of mosquitto"
-  else
-    report_login "MQTT user" device users.passwd
-  fi
+  # The report of the move says where mosquitto's users are.
+  if [ ! -e "$MOVED_MARK" ]; then report_login "MQTT user" device users.passwd; fi
   report_login "Page login" admin operators.passwd
   if [ -n "$(site_fact ntfy_topic)" ]; then
     report_line Phone "in the app ntfy, subscribe to the topic $(site_fact ntfy_topic)"

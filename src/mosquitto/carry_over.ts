@@ -28,17 +28,13 @@ export function readCarried(
   move: MosquittoImport,
   now: Nanoseconds,
 ): ImportedState | undefined {
-  if (!broker.flag("persistence")) {
+  const at = databaseLine(broker);
+  if (at === undefined) {
     return broker.note(
       "persistence",
       "is always on in saguin.yaml; write a provider of type memory to keep nothing",
     );
   }
-  const name = broker.get("persistence_file")?.value ?? "mosquitto.db";
-  const value = isAbsolute(name)
-    ? name
-    : join(broker.get("persistence_location")?.value ?? "", name);
-  const at = { ...broker.get("persistence")!, value };
   const lost = "no retained message and no session comes over";
   if (!existsSync(move.path(at))) {
     return move.note(
@@ -57,6 +53,16 @@ export function readCarried(
     }
   });
   return saved && new ImportedState(saved, bridges, move, at, now);
+}
+
+/** Returns the line `persistence` with the database's path as its value, if that line is true. */
+export function databaseLine(broker: Section): Remark | undefined {
+  if (!broker.flag("persistence")) return undefined;
+  const name = broker.get("persistence_file")?.value ?? "mosquitto.db";
+  const value = isAbsolute(name)
+    ? name
+    : join(broker.get("persistence_location")?.value ?? "", name);
+  return { ...broker.get("persistence")!, value };
 }
 
 export class ImportedState implements Disposable {

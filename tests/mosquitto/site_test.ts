@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { convertSite, type MoveChoices } from "../../src/cli/setup/mosquitto/converted_site.ts";
 import { differencesOf } from "../../src/cli/setup/mosquitto/differences.ts";
+import type { MosquittoState } from "../../src/cli/setup/mosquitto/saving.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { Installation } from "../../src/mosquitto/installation.ts";
 import { MosquittoImport } from "../../src/mosquitto/move.ts";
@@ -18,6 +19,7 @@ function site(
   conf: string,
   files: Record<string, string> = {},
   choices: Partial<MoveChoices> = {},
+  state: MosquittoState = "saves",
 ) {
   const directory = Deno.makeTempDirSync();
   try {
@@ -40,13 +42,14 @@ function site(
     const text = (name: string) =>
       new TextDecoder().decode(converted.files.get(`/etc/saguin/${name}`));
     const { broker, bridges } = parse(text("saguin.yaml"));
-    const { concerns } = differencesOf(installation, move, converted, { uid: 4711, gid: 4711 });
+    const { concerns, differences } = differencesOf(installation, move, converted, state, ["a/b"]);
     return {
       text,
       broker,
       bridges,
       tcp: broker.mqtt.listen.tcp,
       acl: parse(text("acl.yaml")),
+      differences: differences.join("\n"),
       notes: converted.notes.join("\n"),
       concerns: [...concerns, ...converted.concerns].join("\n"),
     };
@@ -75,7 +78,10 @@ Deno.test("port 8883 is left out where it would be a guess or is taken", () => {
   for (
     const [why, conf, choices] of [
       [/no listener faces/, "listener 1883 127.0.0.1\n"],
-      [/several listeners/, `${open}listener 9001\nprotocol websockets\n`],
+      [
+        /several listeners.*For TLS, copy a listener/,
+        `${open}listener 9001\nprotocol websockets\n`,
+      ],
       [/is left out/, `${open}listener 1884\nmount_point a/\n`],
       [/in use/, `${open}listener 8883 127.0.0.1\n`],
       [/in use/, open, { busyPorts: [8883] }],
@@ -135,6 +141,56 @@ Deno.test("the trial names a socket that moves, and data that the stop loses", (
   const { broker, concerns } = site(`${SAVES}listener 0 /run/mosquitto/mqtt.sock\n`);
   assert.equal(broker.mqtt.listen.unix[0].path, "/run/saguin/mqtt.sock");
   assert.match(concerns, /mqtt.sock becomes \/run\/saguin\/mqtt.sock/);
-  assert.match(site("").concerns, /without persistence/);
-  assert.match(site("persistence true\n").concerns, /unable to save its database in \/,/);
+  const unsaved = (conf: string, files = {}) => site(conf, files, {}, "unsaved").concerns;
+  assert.match(
+    unsaved(""),
+    /without persistence.*'persistence true' 'persistence_location.*reload/s,
+  );
+  assert.match(unsaved("persistence_location /tmp\n"), /' 'persistence true' \| sudo tee/);
+  const files = { "mosquitto.db": "" };
+  assert.match(unsaved("persistence true\n", files), /did not save.*mosquitto.db is stale/);
+  assert.match(site(SAVES, {}, {}, "lost").concerns, /did not save at its stop, and lost/);
+});
+
+Deno.test("the trial names the ACL rules that no longer do what they did", () => {
+  const hash = /:.*/.exec(USERS.replace(/^#.*/gm, ""))![0];
+  const files = {
+    users: `plain${hash}\nhome/assistant${hash}\n`,
+    acl: `pattern dev/%u/#\npattern deny key/%u\npattern read cmd/%c
+pattern write $SYS/broker/connection/%c/state\nuser plain\ntopic #\ntopic read $SYS/#\n`,
+  };
+  const { concerns, differences } = site(
+    "listener 1883\npassword_file users\nacl_file acl\n",
+    files,
+  );
+  const named = concerns.split("\n").filter((line) => /acl:\d+: The rule/.test(line));
+  assert.equal(named.length, 4, concerns);
+  assert.match(concerns, /acl:1: .* grants nothing to "home\/assistant", because a user name/);
+  assert.match(concerns, /acl:2: .* denies more than it did to "home\/assistant",/);
+  assert.match(concerns, /acl:3: .* grants nothing to "a\/b", because a client id/);
+  assert.match(concerns, /acl:4: .* saguin drops such messages/);
+  assert.match(differences, /rule with %c/);
+  const open = site("listener 1883\nallow_anonymous true\nacl_file acl\n", files);
+  assert.match(open.concerns, /acl:1: .* listener that checks no password/);
+});
+
+Deno.test("the report says how to add a device, unless the broker is anonymous", () => {
+  const { notes } = site("listener 1883\npassword_file users\nacl_file acl\n", { acl: "" });
+  assert.match(notes, /--passwd add \/etc\/saguin\/users.passwd NAME.*only those added there/);
+  assert.match(notes, /Rights are now in \/etc\/saguin\/acl.yaml.*reload saguin/s);
+  assert.doesNotMatch(site("listener 1883\nallow_anonymous true\n").notes, /users.passwd|Rights/);
+});
+
+Deno.test("the trial says a thing once, with its effect, and nothing that needs no action", () => {
+  const { concerns, differences } = site(
+    `pid_file /run/m.pid\nlog_dest file /var/log/m.log\nper_listener_settings true
+listener 1883\npassword_file users\nacl_file acl\nlistener 1884\npassword_file users
+listener 1885\npassword_file users\nconnection up\naddress centre.example\ntopic a/# out 1\n`,
+    { acl: "" },
+  );
+  assert.equal(differences.match(/begins with \$/g)?.length, 1);
+  assert.doesNotMatch(concerns, /begins with \$/);
+  assert.doesNotMatch(concerns + differences, /pid_file|log_dest/);
+  assert.match(concerns, /bridge up .* arrive late.*keep: none .*\/etc\/saguin\/saguin.yaml/);
+  assert.match(concerns, /bridge up no longer tells.*status_topic in \/etc\/saguin\/saguin.yaml/);
 });

@@ -9,7 +9,7 @@ import { inspectFromStep, restoreFromStep } from "./from/steps.ts";
 import { awaitHealth, checkFiles, checkSite, inService } from "./in_service.ts";
 import { inspectStep } from "./inspect.ts";
 import { loginsStep } from "./logins.ts";
-import { mosquittoStep } from "./mosquitto/step.ts";
+import { mosquittoDatabaseStep, mosquittoStep } from "./mosquitto/step.ts";
 import { siteStep } from "./site.ts";
 import { backUpForUpgrade } from "./upgrade_backup.ts";
 
@@ -30,6 +30,7 @@ const STEPS: Readonly<Record<string, SetupStep>> = {
   "from-inspect": inspectFromStep,
   "from-restore": restoreFromStep,
   mosquitto: mosquittoStep,
+  "mosquitto-database": mosquittoDatabaseStep,
 };
 
 export async function setupStep(

@@ -39,6 +39,8 @@ Deno.test("a mosquitto with passwords and an ACL file moves after a yes, and com
   const before = await files();
 
   await expectRefusal(machine, /has port 1883.*--from \/etc\/mosquitto/s, "--yes");
+  const fragment = ["--from", "/etc/mosquitto/conf.d/site.conf"];
+  await expectRefusal(machine, /with --from \/etc\/mosquitto\/mosquitto.conf/, ...fragment);
   const asks = /ACL forbids.*zigbee2mqtt.service names mosquitto.service in Requires=.*add --yes/s;
   await expectRefusal(machine, asks, ...FROM_MOSQUITTO);
   assert.doesNotMatch(machine.read("/run/units/calls"), /stop mosquitto/);
@@ -60,7 +62,8 @@ Deno.test("a mosquitto with passwords and an ACL file moves after a yes, and com
       await expectRefused(machine, `${at} -u admin -P ${passwordOf("admin", report)} -t a`);
     }
     assert.match(await read(machine, `${PANEL} -v -t '$SYS/#'`), /^\$SYS\/broker\//);
-    assert.doesNotMatch(report, /device|anonymous/);
+    assert.doesNotMatch(report, /device +password|anonymous/);
+    assert.equal(report.match(/ACL forbids/g)?.length, 1);
   });
 
   await t.step("the site has what a new one has", async () => {
@@ -107,6 +110,37 @@ Deno.test("Debian's stock mosquitto moves without a yes, and stays on the loopba
   }
   const open = await machine.run("ss -Hltn | awk '{ print $4 }' | sort");
   assert.equal(open, "127.0.0.1:1883\n127.0.0.1:9883\n[::1]:1883\n");
+});
+
+Deno.test("a mosquitto that does not save is found out, and the printed commands cure it", async () => {
+  await using machine = await Machine.boot();
+  await installMosquitto(machine);
+  const file = "/etc/mosquitto/mosquitto.conf";
+  await machine.run(`mosquitto_pub -q 1 -r -t door -m old; systemctl stop mosquitto
+    echo 'allow_anonymous true' >${file}; systemctl start mosquitto
+    mosquitto_pub -q 1 -r -t door -m new`);
+  const said = await expectRefusal(machine, /without persistence/, ...FROM_MOSQUITTO);
+  const [edit, reload] = said.match(/^ +(printf|sudo) .*/gm)!.map((it) => it.replace("sudo ", ""));
+  await machine.run(edit);
+  await expectRefusal(machine, /did not save.*is stale.*reload mosquitto/s, ...FROM_MOSQUITTO);
+  await machine.run(reload);
+  await setUp(machine, ...FROM_MOSQUITTO);
+  assert.equal(await read(machine, "-t door"), "new\n");
+});
+
+Deno.test("a move that is taken back says so if mosquitto's stop has lost data", async () => {
+  await using machine = await Machine.boot();
+  await installMosquitto(machine);
+  machine.write(
+    "/usr/local/bin/systemctl",
+    `#!/bin/sh\n[ "$*" != "stop mosquitto.service" ] || chmod 500 /var/lib/mosquitto
+exec /usr/bin/systemctl "$@"\n`,
+    0o755,
+  );
+  const { code, said } = await machine.setup(...FROM_MOSQUITTO);
+  assert.match(said, /did not save at its stop.*mosquitto runs.*has lost the retained/s);
+  assert.equal(code, 1);
+  assert.deepEqual(await brokers(machine), only("mosquitto"));
 });
 
 Deno.test("certbot's certificate is copied and renewed, and each listener keeps its logins", async () => {

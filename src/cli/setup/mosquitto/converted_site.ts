@@ -1,4 +1,5 @@
 /** Adds what a new site has to the converter's result. It writes no file. */
+import { usesClientId } from "../../../auth/acl/substitution.ts";
 import type { LoadOptions } from "../../../config/walk.ts";
 import type { ImportedState } from "../../../mosquitto/carry_over.ts";
 import type { Installation } from "../../../mosquitto/installation.ts";
@@ -30,6 +31,7 @@ export interface ConvertedSite {
   /** Those of mosquitto, without the ones that the site adds. */
   readonly listeners: readonly MosquittoListener[];
   readonly isRestricted: boolean;
+  readonly hasClientIdRules: boolean;
   readonly concerns: readonly string[];
   readonly notes: readonly string[];
 }
@@ -71,6 +73,7 @@ export function convertSite(
   const files = new Map<string, Uint8Array>(copies.files);
   for (const [path, text] of move.files) files.set(path, encoded(text));
   files.set(file, encoded(configuration.main.text));
+  const aclFile = `${move.directory}/acl.yaml`;
   const { revealsAlerts, narrows } = permissions;
   const alerts = "Some clients may read $SYS/# but not every topic, and alerts reveal readings.";
   return {
@@ -79,15 +82,45 @@ export function convertSite(
     hook: copies.hook,
     listeners: listeners.converted,
     isRestricted: permissions.restricted,
+    hasClientIdRules: usesClientId(move.files.get(aclFile)!),
     concerns: [
       ...listeners.concerns,
       ...revealsAlerts && !narrows ? [`${alerts} Narrow their rules to $SYS/broker/#.`] : [],
     ],
     notes: [
-      `Logins and rights are now in ${move.directory}, and mosquitto's files no longer count.`,
+      ...accessNotes(listeners, permissions.restricted && aclFile),
       ...listeners.notes,
       ...revealsAlerts && narrows ? [`${alerts} So acl.yaml denies them $SYS/alerts/#.`] : [],
       ...copies.notes,
     ],
   };
+}
+
+/** Says where logins and rights are now, and how a device gets them. */
+function accessNotes({ converted, takeUsers }: SiteListeners, aclFile: string | false): string[] {
+  const places = Map.groupBy(
+    converted.filter(({ keys, plugin }) => keys.password_file !== undefined && !plugin),
+    ({ keys }) => String(keys.password_file),
+  );
+  const files = [...places].map(([file, own]) =>
+    places.size === 1 ? file : `${file} (${own.map(({ name }) => name).join(", ")})`
+  );
+  const command = `sudo saguin --passwd add ${places.size === 1 ? files[0] : "FILE"} NAME`;
+  const notes = [];
+  if (files.length > 0) {
+    notes.push(
+      `mosquitto's users are now in ${files.join(", ")}. To add a device, run "${command}".` +
+        (takeUsers ? " Users on the page adds one too, but lists only those added there." : ""),
+    );
+  }
+  if (converted.some(({ plugin }) => plugin?.source?.name === "users")) {
+    notes.push("The users of dynamic security are now under Users on the page. Add devices there.");
+  }
+  if (aclFile) {
+    notes.push(`Rights are now in ${aclFile}. Give a new user its roles there, under users.`);
+  }
+  if (files.length > 0 || aclFile) {
+    notes.push(`After a change to such a file, run "sudo systemctl reload saguin".`);
+  }
+  return notes;
 }

@@ -36,7 +36,12 @@ export class SiteListeners {
     this.converted.forEach((listener) => this.#addIpv6Loopback(listener));
     const obstacle = this.#addTls(tls);
     if (obstacle !== undefined) {
-      this.notes.push(`Port ${TLS_PORT} is not added, because ${obstacle}.`);
+      const byHand = tls && this.#facing.length > 0
+        ? ` For TLS, copy a listener in ${move.directory}/saguin.yaml, and its entry in acl.yaml if ` +
+          "it has one. Give the copy its own name, a free port and " +
+          `"tls: {cert_file: mqtt.pem, key_file: mqtt.key}", and restart saguin.`
+        : "";
+      this.notes.push(`Port ${TLS_PORT} is not added, because ${obstacle}.${byHand}`);
     }
     const open = this.all.filter(({ keys }) => keys.allow_anonymous).map(placeOf);
     if (open.length > 0) {
@@ -106,11 +111,15 @@ export class SiteListeners {
     this.#addCopy(listener, `${listener.name}-ipv6`, { address: both[1] });
   }
 
+  get #facing(): MosquittoListener[] {
+    return this.converted.filter((it) => addressOf(it) && !isLoopback(addressOf(it)!));
+  }
+
   /** Returns why the site gets no such listener, unless mosquitto had TLS. */
   #addTls(hasCertificate: boolean): string | undefined {
     const isEncrypted = (section: Section) => section.get("certfile") ?? section.get("psk_hint");
     if (this.installation.listeners.some(isEncrypted)) return undefined;
-    const facing = this.converted.filter((it) => addressOf(it) && !isLoopback(addressOf(it)!));
+    const facing = this.#facing;
     if (facing.length === 0) return "no listener faces the network";
     if (facing.length > 1) return "several listeners face the network";
     if (this.move.notes.some((note) => /listeners? (is|are) left out/.test(note))) {

@@ -22,8 +22,9 @@ import type { Dependencies } from "../../main.ts";
 import { factLines } from "../facts.ts";
 import { phoneUrl } from "../phone.ts";
 import { convertSite } from "./converted_site.ts";
-import { type Account, differencesOf } from "./differences.ts";
+import { differencesOf } from "./differences.ts";
 import { hooksThatName, unitsThatName } from "./references.ts";
+import { databaseOf, type MosquittoState } from "./saving.ts";
 
 const TEXT = { type: "string", default: "" } as const;
 const OPTIONS = {
@@ -33,8 +34,8 @@ const OPTIONS = {
   write: TEXT,
   /** Where certbot's hook is written, if the site needs one. */
   hook: TEXT,
-  /** The numbers of the user and the group, if mosquitto is running. */
-  "runs-as": TEXT,
+  /** A `MosquittoState`. */
+  state: TEXT,
   everywhere: TEXT,
   "busy-ports": TEXT,
   "backup-dir": TEXT,
@@ -49,8 +50,7 @@ export async function mosquittoStep(
   { options, stdout }: Dependencies,
 ): Promise<number> {
   const { values } = parseArgs({ args: [...operands], options: OPTIONS });
-  const fault = sourceFault(values.file);
-  if (fault !== undefined) throw new Error(`${values.file} ${fault}`);
+  requireSource(values.file);
   const phone = Deno.readTextFileSync(values["phone-file"]);
   if ([values["backup-dir"], phone].some((text) => text.includes("${env:"))) {
     throw new Error("the broker would take ${env: in a folder or a URL for a variable");
@@ -87,7 +87,8 @@ export async function mosquittoStep(
     installation,
     move,
     site,
-    accountOf(values["runs-as"]),
+    values.state as MosquittoState,
+    carried?.sessions.map(({ clientId }) => clientId) ?? [],
   );
   tell("concern", [...concerns, ...site.concerns, ...unitsThatName(), ...hooksThatName()]);
   tell("difference", differences);
@@ -105,9 +106,17 @@ export async function mosquittoStep(
   return 0;
 }
 
-function accountOf(numbers: string): Account | undefined {
-  const [uid, gid] = numbers.split(" ").map(Number);
-  return numbers === "" ? undefined : { uid, gid };
+/** The step `mosquitto-database FILE` prints the path of mosquitto's database, if it is to have one. */
+export function mosquittoDatabaseStep([file]: readonly string[], { stdout }: Dependencies): number {
+  requireSource(file);
+  const move = new MosquittoImport(file, "/");
+  stdout(`${databaseOf(new Installation(move), move) ?? ""}\n`);
+  return 0;
+}
+
+function requireSource(file: string): void {
+  const fault = sourceFault(file);
+  if (fault !== undefined) throw new Error(`${file} ${fault}`);
 }
 
 /** The service reads the file through the group of the configuration's folder, which it inherits. */

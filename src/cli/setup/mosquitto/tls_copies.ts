@@ -55,7 +55,7 @@ export class TlsCopies {
 
   get hook(): string | undefined {
     if (this.#renewed.size === 0) return undefined;
-    const pairs = [...this.#renewed].map(([copy, live]) => [word(live), word(copy)]);
+    const pairs = [...this.#renewed].map(([copy, live]) => [shellWord(live), shellWord(copy)]);
     return `#!/bin/sh -e
 # saguin-setup wrote this file. It renews the copies that saguin reads, as long as they exist.
 renew() {
@@ -75,6 +75,6 @@ function holds(path: string, bytes: Uint8Array): boolean {
     isDeepStrictEqual(new Uint8Array(readNamedFile(path)), new Uint8Array(bytes));
 }
 
-function word(text: string): string {
+export function shellWord(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
