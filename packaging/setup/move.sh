@@ -16,7 +16,8 @@ find_mosquitto_file() {
 
 wants_move() {
   if [ -n "$MOSQUITTO_FILE" ]; then
-    [ -e "$MOVED_MARK" ] && is_same_file "$(cat "$MOVED_MARK")" "$MOSQUITTO_FILE" && is_enabled || return 0
+    inspect_site
+    is_moved_site && is_same_file "$(cat "$MOVED_MARK")" "$MOSQUITTO_FILE" && is_enabled || return 0
     say "This site has taken over from mosquitto already, so nothing is converted again."
     return 1
   fi

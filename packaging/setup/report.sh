@@ -56,14 +56,14 @@ report_addresses() (
 
 report_site() {
   # The report of the move says where mosquitto's users are.
-  if [ ! -e "$MOVED_MARK" ]; then report_login "MQTT user" device users.passwd; fi
+  if ! is_moved_site; then report_login "MQTT user" device users.passwd; fi
   report_login "Page login" admin operators.passwd
   if [ -n "$(site_fact ntfy_topic)" ]; then
     report_line Phone "in the app ntfy, subscribe to the topic $(site_fact ntfy_topic)"
   elif [ -n "$(site_fact phone)" ]; then
     report_line Phone "alerts go to $(site_fact phone)"
   fi
-  if [ -e "$MOVED_MARK" ] && [ "$(site_fact tls)" = no ]; then
+  if is_moved_site && [ "$(site_fact tls)" = no ]; then
     if [ "$(site_fact remote_page)" = yes ]; then report_line CA "$ETC/ca.pem, which browsers need for the page"; fi
   elif [ -e "$ETC/ca.pem" ]; then
     report_line CA "$ETC/ca.pem, which clients need for TLS"

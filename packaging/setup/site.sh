@@ -5,6 +5,9 @@ inspect_site() { step inspect "$CONFIG" "$DATA" >"$WORK/site"; }
 
 site_fact() { fact "$1" "$WORK/site"; }
 
+# The mark of a move may have outlasted its site.
+is_moved_site() { [ -e "$MOVED_MARK" ] && [ -e "$MARK" ] && [ "$(site_fact packaged)" = no ]; }
+
 # Sets SITE to new, to ours if the setup has made it, or to other with the reason in WHY_OTHER.
 # It is used if the package's unedited file gives way to a site while its database stays.
 find_site() {
@@ -169,7 +172,7 @@ refuse_used_site() {
 make_site() {
   site_notes=$(wc -l <"$WORK/notes")
   if [ "$NEW_BACKUP_FOLDER" = yes ]; then make_backup_folder; fi
-  if [ -n "$FROM" ]; then restore_site; fi
+  if [ -n "$FROM" ]; then restore_site; elif is_first_run; then forget_move; fi
   # A run that only finishes this one skips those two steps, but must still say what they found.
   if [ "$NEW_BACKUP_FOLDER" = yes ]; then
     tail -n "+$((site_notes + 1))" "$WORK/notes" | write_file "$PENDING/notes" root:root 600
@@ -194,6 +197,16 @@ make_site() {
     mv "$PENDING/restoring" "$PENDING/restored"
     sync "$PENDING"
   fi
+}
+
+# A new site keeps the password file that it finds, but would give mosquitto's users no ACL.
+forget_move() {
+  if [ -e "$MOVED_MARK" ] && [ -e "$ETC/users.passwd" ]; then
+    mv -fT "$ETC/users.passwd" "$ETC/users.passwd.moved"
+    sync "$ETC"
+    note "This site does not have the users of mosquitto. Their file is now $ETC/users.passwd.moved."
+  fi
+  rm -f "$MOVED_MARK" "$PENDING/moved"
 }
 
 restore_site() {
