@@ -35,6 +35,12 @@ from_restore() {
   step from-restore "$(fact origin "$WORK/from")" "$ETC" "$DATA" "$(id -u "$SERVICE_USER")" \
     "$(id -g "$SERVICE_USER")" "$BACKUP_DIR" "$BACKUP_FILES" >"$WORK/from-restored"
   fact note "$WORK/from-restored" >>"$WORK/notes"
+  allow_low_ports "$FROM_PORTS"
+  # A move from mosquitto puts its copies there. On the same machine, its hook may still renew them.
+  if [ -d "$ETC/tls" ] && [ ! -e "$CERTBOT_HOOK" ]; then
+    note "Backups hold no hook of certbot, so see to it that the certificates in $ETC/tls are renewed, or they expire." \
+      "certificates.md of the manual has a hook. Give it the names of these files."
+  fi
   # The site keeps its listeners, so certificates that none of them names would only mislead.
   [ "$(fact tls "$WORK/from")" = yes ] || TLS=no
 }

@@ -123,12 +123,7 @@ write_moved_site() {
   make_logins operators.passwd
   convert files
   say "saguin-setup has made this site, and renews its certificates." | write_file "$MARK" root:root 644
-  if [ "$(fact port "$WORK/converted" | sort -n | head -n 1)" -lt 1024 ]; then
-    mkdir -p "$DROP_INS"
-    say "# saguin-setup wrote this file, because a listener has a port below 1024." "[Service]" \
-      CapabilityBoundingSet=CAP_NET_BIND_SERVICE AmbientCapabilities=CAP_NET_BIND_SERVICE |
-      write_file "$DROP_INS/low-ports.conf" root:root 644
-  fi
+  allow_low_ports "$(fact port "$WORK/converted")"
   read_unit
   in_service check-files || die_of_step "the service would not start on the converted site"
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Names the program that has a port. It reads /proc, because a small system has no ss.
+# Sees that the service can have its ports. It reads /proc, because a small system has no ss.
 
 # require_ports PORTS dies if a program other than the service listens on one of these TCP ports.
 require_ports() (
@@ -17,6 +17,18 @@ require_ports() (
     done
   done
 )
+
+# allow_low_ports PORTS lets the service listen below 1024 if one of these needs that.
+allow_low_ports() {
+  for ports_port in $1; do
+    [ "$ports_port" -lt 1024 ] || continue
+    mkdir -p "$DROP_INS"
+    say "# saguin-setup wrote this file, because a listener has a port below 1024." "[Service]" \
+      CapabilityBoundingSet=CAP_NET_BIND_SERVICE AmbientCapabilities=CAP_NET_BIND_SERVICE |
+      write_file "$DROP_INS/low-ports.conf" root:root 644
+    return
+  done
+}
 
 listening_inodes() {
   for ports_table in /proc/net/tcp /proc/net/tcp6; do

@@ -40,3 +40,28 @@ Deno.test("a read-only disk brings back the passwords, the trust and the message
     assert.equal(await machine.run(read, trusted), "kept\n");
   }
 });
+
+Deno.test("a moved site comes back on a port below 1024, and is told of certbot's hook", async () => {
+  using source = await ComingBack.open();
+  const ca = Certified.authority("public", "rsa");
+  const { cert, key } = ca.issue({ commonName: "gateway", dns: ["localhost"] });
+  source.backup("saguin", 1, {
+    files: {
+      [MAIN]: `broker:
+  mqtt:
+    listen:
+      tcp: {address: "127.0.0.1:443", tls: {cert_file: tls/fullchain.pem, key_file: tls/privkey.pem}}
+  storage: {providers: {disk: {file_path: /var/lib/saguin/saguin.db, backup_dir: /mnt/old}}}
+channels: {log: {type: append, retention_period: none}}
+`,
+      "/etc/saguin/tls/fullchain.pem": cert,
+      "/etc/saguin/tls/privkey.pem": key,
+    },
+  });
+  await using machine = await Machine.boot(source.disk);
+  const report = await setUp(machine, "--from", source.disk);
+  assert.match(report, /no hook of certbot.*\/etc\/saguin\/tls.*expire/s);
+  machine.write("/tmp/ca.pem", ca.cert);
+  const read = "mosquitto_sub -V 5 -p 443 --cafile /tmp/ca.pem -t 'log/#' -C 1 -W 60";
+  assert.equal(await machine.run(read), "kept\n");
+});

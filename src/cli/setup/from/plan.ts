@@ -94,12 +94,6 @@ export async function planRestore(
   if (source.backupFolder !== undefined && hasSetupTls) {
     addAuthority(source, files, machine.etc, tell);
   }
-  for (const port of moved?.ports.filter((port) => port < 1024) ?? []) {
-    tell(
-      `For port ${port}, give the service CAP_NET_BIND_SERVICE in AmbientCapabilities= and ` +
-        "CapabilityBoundingSet=, with systemctl edit saguin.",
-    );
-  }
   return { source, moved, copies, files, hasSetupTls };
 }
 
