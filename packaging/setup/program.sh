@@ -87,6 +87,7 @@ install_program() {
     fi
   fi
   if [ "$INSTALL" != none ]; then install_executable; fi
+  if [ "$IS_UNPACKED" = no ]; then unpack_in_old_place; fi
   if [ -z "$UNIT_FILE" ] || [ "$SITE" = new ]; then make_user_and_folders; fi
   if is_archives_own; then
     install_copy "$SCRIPT" /usr/sbin/saguin-setup 755
@@ -111,10 +112,24 @@ prepare_executable() {
     unset SAGUIN_CACHE
     rm -rf "$STAGE"
   fi
+  IS_UNPACKED=yes
   is_archives_own || return 0
-  # The portable file unpacks for all users here, as it does in the package. Each version has its own folders.
-  SAGUIN_CACHE=/usr/lib/saguin "${NEW_EXECUTABLE:-$EXECUTABLE}" --version >/dev/null ||
-    warn "nothing is unpacked in /usr/lib/saguin; the service unpacks into its own cache"
+  # A start succeeds even if the compiled code has found no room.
+  if ! unpack "${NEW_EXECUTABLE:-$EXECUTABLE}" 2>"$WORK/unpacking" || grep -q 'did not fill' "$WORK/unpacking"; then
+    IS_UNPACKED=no
+  fi
+}
+
+# The portable file unpacks for all users here, as it does in the package. Each version has its own folders.
+unpack() { SAGUIN_CACHE=/usr/lib/saguin "$1" --version >/dev/null; }
+
+# The disk may have room for only one version, whose files a running broker still needs.
+unpack_in_old_place() {
+  if [ "$INSTALL" != none ]; then
+    if [ -n "$UNIT_FILE" ]; then systemctl stop saguin.service; fi
+    rm -rf /usr/lib/saguin
+  fi
+  unpack "$EXECUTABLE" || warn "nothing is unpacked in /usr/lib/saguin; the service unpacks into its own cache"
 }
 
 install_executable() {

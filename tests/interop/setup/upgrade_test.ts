@@ -77,32 +77,77 @@ Deno.test("an upgrade that fails leaves a way back", async (t) => {
   });
 });
 
+/** Unpacks the installed files as another version of the package. */
+function unpackPackage(machine: Machine, version: string) {
+  return machine.run(
+    `mkdir /root/tree; cd /root/tree; mkdir DEBIAN
+    dpkg -L saguin | tail -n +2 | tar -cf - --no-recursion -T - 2>/dev/null | tar -xf -
+    for name in postinst prerm postrm; do cp /var/lib/dpkg/info/saguin.$name DEBIAN/$name; done
+    dpkg -s saguin | sed "/^Status/d; s/^Version.*/Version: $1/" >DEBIAN/control
+    dpkg-deb -Znone --build . ../next.deb; cd ..; rm -r tree; dpkg --unpack next.deb`,
+    version,
+  );
+}
+
 Deno.test("the package's upgrade stops its broker only to restart it", async () => {
   await using machine = await Machine.boot();
   await installPackage(machine);
   const pid = () => machine.run("systemctl show -p MainPID --value saguin");
   const old = await pid();
-  const unpack = (version) =>
-    machine.run(
-      `mkdir /root/tree; cd /root/tree; mkdir DEBIAN
-      dpkg -L saguin | tail -n +2 | tar -cf - --no-recursion -T - 2>/dev/null | tar -xf -
-      for name in postinst prerm postrm; do cp /var/lib/dpkg/info/saguin.$name DEBIAN/$name; done
-      dpkg -s saguin | sed "/^Status/d; s/^Version.*/Version: $1/" >DEBIAN/control
-      dpkg-deb -Znone --build . ../next.deb; cd ..; rm -r tree; dpkg --unpack next.deb`,
-      version,
-    );
   const unpacked = "/usr/lib/saguin/program-0123456789abcdef";
   await machine.run(`mkdir -p ${unpacked}`);
 
-  await unpack("2");
+  await unpackPackage(machine, "2");
   assert.equal(await pid(), old);
   await machine.run(`test -d ${unpacked}`);
-  await machine.run("dpkg --configure saguin");
+  assert.doesNotMatch(await machine.run("dpkg --configure saguin"), /^saguin: /m);
   await machine.run(`test ! -e ${unpacked}`);
   await eventually(machine, `saguin --health ${CONFIG}`);
   assert.notEqual(await pid(), old);
 
   // The script of an older package only starts the service.
-  await unpack("1");
+  await unpackPackage(machine, "1");
   assert.equal(await pid(), "0\n");
 });
+
+Deno.test("the package says that its new version does not start, and how to go back", async () => {
+  await using machine = await Machine.boot();
+  await installPackage(machine);
+  await unpackPackage(machine, "2");
+  await machine.run(`systemctl stop saguin; ${MIGRATION}`);
+  assert.match(
+    await machine.run("dpkg --configure saguin"),
+    /version 2 does not start.*sudo dpkg -i saguin_1_all.deb.*--restore/s,
+  );
+
+  // A service that its owner keeps off has not failed.
+  await unpackPackage(machine, "3");
+  await machine.run("systemctl disable saguin");
+  assert.doesNotMatch(await machine.run("dpkg --configure saguin"), /does not start/);
+});
+
+/** Stands for a disk with room for one version. It must not lose the folder of a running broker. */
+const TIGHT_DISK = `if [ "$SAGUIN_CACHE" = /usr/lib/saguin ]; then
+  [ ! -e /usr/lib/saguin/runtime-old ] || exit 1
+  systemctl is-active saguin || mkdir -p /usr/lib/saguin/runtime-new
+fi`;
+
+for (const kind of ["package", "archive"]) {
+  Deno.test(`the ${kind} unpacks in the old version's place if there is no room beside it`, async () => {
+    await using machine = await Machine.boot();
+    await (kind === "package" ? installPackage(machine) : setUp(machine));
+    await machine.run("mkdir -p /usr/lib/saguin/runtime-old");
+    await machine.run(`install -D "$1/saguin" /opt/saguin`, DOWNLOAD);
+    const script = `#!/bin/sh\n${TIGHT_DISK}\nexec /opt/saguin "$@"\n`;
+    if (kind === "package") {
+      await unpackPackage(machine, "2");
+      machine.write("/usr/bin/saguin", script);
+      await machine.run("dpkg --configure saguin");
+    } else {
+      machine.write(`${DOWNLOAD}/saguin`, script);
+      await setUp(machine);
+    }
+    assert.equal(await machine.run("ls /usr/lib/saguin"), "runtime-new\n");
+    await eventually(machine, `saguin --health ${CONFIG}`);
+  });
+}
