@@ -52,7 +52,8 @@ export async function expire(
   await time.leap(minutes * MINUTE);
   for (const [name, floor] of Object.entries(floors)) {
     await until("retention", async () => {
-      await time.pass(1_000);
+      // If a sweep was still running at the leap, the next one is six minutes away.
+      await time.pass(5_000);
       return broker.providers.get("store")!.append(name).floor() === floor;
     });
   }
