@@ -123,7 +123,7 @@ export class AppendJoins {
     const states = consumers.map(({ cursor }) => cursor.useAdded());
     for (const added of states) added.removing = true;
     try {
-      await Promise.all(consumers.map((consumer) => consumer.storeRemoving()));
+      await Promise.all(consumers.map((consumer) => consumer.storeNow()));
       return await remove();
     } finally {
       for (const added of states) added.removing = false;

@@ -58,7 +58,6 @@ export class AddedFilters {
   /** Up to this offset, only the filters in `#behind` are owed records that have never been sent. */
   #turnedAt: Offset = 0;
   readonly #behind = new Set<string>();
-  #sentSinceRemoval = 0;
   #liveTopics = 0;
   readonly #warned = new Set<string>();
 
@@ -75,11 +74,6 @@ export class AddedFilters {
   /** True if the cursor will pass over records that match the session's filters. */
   get passesOverAny(): boolean {
     return this.history.end > this.cursor.next;
-  }
-
-  /** True if the reader has had no more than a reply since it last left a filter. */
-  get hasSentFew(): boolean {
-    return this.#sentSinceRemoval <= FEW_RECORDS;
   }
 
   get mayGoBack(): boolean {
@@ -190,7 +184,6 @@ export class AddedFilters {
 
   removed(subscription: StoredSubscription): void {
     if (this.mayGoBack) this.#note([subscription]);
-    this.#sentSinceRemoval = 0;
     this.#behind.delete(subscription.filter);
     this.history.dropStart(subscription.filter);
   }
@@ -264,7 +257,6 @@ export class AddedFilters {
   /** Keeps a replay from sending records of this topic that are older than the one that was just sent. */
   sent(offset: Offset, topic: string): void {
     const { history } = this;
-    this.#sentSinceRemoval++;
     if (!history.hasStarts || !this.mayGoBack) return;
     let earliest: StoredSubscription | undefined;
     let start = Infinity;
@@ -323,7 +315,7 @@ export class AddedFilters {
 
   /**
    * Returns true if `stored` stands at the beginning, so that a restart gives any set of filters what it
-   * is owed. That spares most changes of filters a write, because positions move in storage only now and then.
+   * is owed. That spares most SUBSCRIBEs a write, because positions move in storage only now and then.
    */
   isCoveredBy({ offset, acknowledgedRanges, filterProgress }: ReaderPosition): boolean {
     if (acknowledgedRanges !== undefined || filterProgress?.starts !== undefined) return false;
