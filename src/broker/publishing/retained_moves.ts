@@ -114,7 +114,7 @@ async function take(
 ): Promise<void> {
   const isLatest = channel.kind === "latest";
   const stamps = await retained.stamps(topics);
-  const held = isLatest ? await channel.store.stamps(topics) : [];
+  const held = isLatest ? await channel.store.stamps(topics, true) : [];
   const now = context.clock.wall();
   const isLive = (found: ValueStamp) =>
     !published.has(found.topic) && remainingExpiry(found, now) !== 0;

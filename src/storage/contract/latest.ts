@@ -73,9 +73,9 @@ export interface LatestStore extends RecordStore {
   get(topic: string): Promise<StoredRecord | undefined>;
   /**
    * Looks up to a few thousand topics up at once, and keeps their order. It finds deletion markers as
-   * `get` does, but tests no checksum.
+   * `get` does, but leaves out values that fail their checksum only with `onlySound`, which costs more.
    */
-  stamps(topics: readonly string[]): Promise<(ValueStamp | undefined)[]>;
+  stamps(topics: readonly string[], onlySound?: boolean): Promise<(ValueStamp | undefined)[]>;
   /**
    * Replaces only the payload of an existing value, in the batch of the positions that are saved at
    * the priority `answering`. The value must have no id and no headers, like a note. Only databases

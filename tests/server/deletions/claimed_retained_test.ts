@@ -9,7 +9,8 @@ import {
   subscribed,
   takenAll,
 } from "../../support/clients.ts";
-import { type House, overBoth, text } from "../../support/house.ts";
+import { openDatabase } from "../../support/database.ts";
+import { House, overBoth, text } from "../../support/house.ts";
 import { command } from "../../support/same_thread.ts";
 import { DAY, HOUR, InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
@@ -129,6 +130,20 @@ Deno.test("a restart within the day needs no read for each kept message", async 
   );
   const { store } = server.broker.routes.channel("state");
   assert.deepEqual([store.size(), store.next()], [300, 301]);
+});
+
+Deno.test("a restart within the day replaces a copy that fails its checksum", async () => {
+  await using house = await House.open({ defaults: 2027 });
+  await retain(house, "state/a", "state/b");
+  await restartWith(house, CHANNELS);
+  {
+    using database = openDatabase(house.database);
+    database.exec(
+      "UPDATE latest_values SET payload = x'6f6c65' WHERE channel = 'state' AND topic = 'state/b'",
+    );
+  }
+  await house.restart();
+  await expectValues(house, "state/a", "state/b");
 });
 
 overBoth("a claimed message that has expired is neither kept nor copied", SITE, async (house) => {

@@ -240,6 +240,7 @@ export type Read =
     readonly op: "stamps";
     readonly store: number;
     readonly topics: readonly string[];
+    readonly onlySound: boolean;
   }
   | {
     readonly op: "valueSets";

@@ -71,12 +71,12 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     return this.deferred.get(topic) ?? await this.#stored(topic);
   }
 
-  async stamps(topics: readonly string[]): Promise<(ValueStamp | undefined)[]> {
+  async stamps(topics: readonly string[], onlySound = false): Promise<(ValueStamp | undefined)[]> {
     const stamps = topics.map((topic) => {
       const waiting = this.deferred.get(topic);
       return waiting && stampOf(waiting);
     });
-    const read = { op: "stamps", store: this.state.index, topics } as const;
+    const read = { op: "stamps", store: this.state.index, topics, onlySound } as const;
     const items = JSON.parse(await this.deps.reads.read<string>(read));
     for (let at = 0; at < items.length; at += ITEMS_OF_STAMP) {
       stamps[items[at]] ??= {

@@ -217,7 +217,7 @@ export class SqliteReads {
       case "valueSets":
         return this.#inTransaction(() => this.#values.sets(this.channels[read.store], read));
       case "stamps":
-        return this.#values.stamps(this.channels[read.store], read.topics);
+        return this.#values.stamps(this.channels[read.store], read);
       case "topics":
         return this.#readTopics(read);
       case "dueValues":

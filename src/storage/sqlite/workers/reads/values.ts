@@ -66,12 +66,19 @@ const COLUMNS = messageColumns(COMMON_FIELDS, PAGE_PAYLOAD_SQLITE);
 const MATCHING = `SELECT offset, ${COLUMNS}, ${VALUE_CHECKSUM} ${IN_RANGE} ` +
   "AND topic GLOB (? || '') AND offset >= ? AND length(payload) >= ? ORDER BY topic";
 
+const OF_TOPICS = "FROM json_each(?) CROSS JOIN latest_values ON channel = ? AND topic = value";
+
+/** Each row ends with the place of its topic in the list. */
+const WHOLE_VALUES = `SELECT offset, ${
+  messageColumns(COMMON_FIELDS)
+}, ${VALUE_CHECKSUM}, key ${OF_TOPICS}`;
+
 const SQL = {
   nth: `SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`,
   // `%d` gives a number even for a damaged row.
   stamps: `SELECT '[' || coalesce(group_concat(format('%d,%d,"%d",%d,%d', ` +
     `key, offset, timestamp, length(payload), coalesce(${INTERVAL_SQL}, -1))), '') || ']' ` +
-    "FROM json_each(?) CROSS JOIN latest_values ON channel = ? AND topic = value",
+    OF_TOPICS,
   due: `SELECT topic, offset, CAST(timestamp AS TEXT) ${IN_RANGE} AND timestamp > 0 AND ` +
     `(timestamp < CASE WHEN length(payload) > 0 THEN ? ELSE ? END OR ${EXPIRY_SQL} <= ?)`,
 };
@@ -132,8 +139,16 @@ export class ValueReads {
     return { found: this.offsets.see(channel, found), left };
   }
 
-  stamps(channel: string, topics: readonly string[]): string {
-    return this.#sql.stamps.get(JSON.stringify(topics), channel)![0] as string;
+  stamps(channel: string, { topics, onlySound }: Extract<Read, { op: "stamps" }>): string {
+    const wanted: (string | null)[] = [...topics];
+    if (onlySound) {
+      const values = [JSON.stringify(topics), channel];
+      for (const row of iterate<MessageRow>(this.database, WHOLE_VALUES, values, "arrays")) {
+        const place = row.pop() as number;
+        if (!isSoundValue(channel, row)) wanted[place] = null;
+      }
+    }
+    return this.#sql.stamps.get(JSON.stringify(wanted), channel)![0] as string;
   }
 
   due(channel: string, read: Extract<Read, { op: "dueValues" }>): DueAnswer {
