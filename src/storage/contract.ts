@@ -163,8 +163,8 @@ export interface Provider {
   onSubmit?: (() => void) | undefined;
   /** Only SQLite has it, since a deletion in PostgreSQL makes no room for other tables. */
   readonly diskRoom?: {
-    /** What the disk and the database's free pages leave for publishes. */
-    readonly bytes: number;
+    /** The free space of the disk about a second ago, plus the database's free pages. */
+    readonly free: number;
     /** What must be deleted for the waiting publishes, or for a write that the disk has refused. */
     readonly lacking: number;
   };

@@ -20,16 +20,16 @@ function startOn(disk: SmallDisk, more = {}): Promise<BrokerProcess> {
   );
 }
 
-Deno.test("D8.72 queues take half of a small disk, and then yield to a channel", async () => {
+Deno.test("D8.72 queues take a quarter of a small disk, and then yield to a channel", async () => {
   await using disk = await SmallDisk.mount("24m");
   await using broker = await startOn(disk);
   await absent(broker, "x", "$share/g/x");
   await absent(broker, "y");
-  await send(broker, "x", 120);
-  assert.equal(await kept(broker, "x", 120), 120);
+  await send(broker, "x", 90);
+  assert.equal(await kept(broker, "x", 90), 90);
   await send(broker, "y", 320);
   const { bavail, bsize } = statfsSync(disk.outside("."));
-  assert.ok(bavail * bsize > 6_000_000, `${bavail * bsize} bytes are free`);
+  assert.ok(bavail * bsize > 9_000_000, `${bavail * bsize} bytes are free`);
   await send(broker, "log/x", 300);
   await send(broker, "log/x", 2, 1_000_000);
   const count = await kept(broker, "y", 320);

@@ -216,10 +216,6 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     session.outbox.wait(this);
   }
 
-  get isStored(): boolean {
-    return false;
-  }
-
   measure(): number {
     return QUEUED_BYTES * this.length + (this.#loan?.memoryBytes ?? 0);
   }

@@ -27,7 +27,7 @@ export const memoryFallbacks = new SessionSlot<MemoryRecipient>();
 
 /** Queues and sends the stored MQTT messages that wait for one persistent session, in order. */
 export class LogReader implements DeliverySource, MessageSource, StoredQueue, Recipient, Borrower {
-  readonly #owed = new OwedList();
+  readonly owed = new OwedList();
   /**
    * The retained messages that were copied to storage for this session after a SUBSCRIBE. They are
    * sent before all other queued messages.
@@ -65,7 +65,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
 
   get unsent(): Offset {
     const queued = Math.min(
-      this.#owed.firstOffset ?? Infinity,
+      this.owed.firstOffset ?? Infinity,
       this.#copies?.firstOffset ?? Infinity,
     );
     return Math.min(queued, this.broadcastLog.end);
@@ -80,11 +80,11 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   get length(): number {
-    return this.#owed.length;
+    return this.owed.length;
   }
 
   get bytes(): number {
-    return this.#owed.bytes;
+    return this.owed.bytes;
   }
 
   get excess(): number {
@@ -97,7 +97,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   hasSent(end: Offset): boolean {
-    return (this.#owed.firstOffset ?? end) >= end && this.hasSentCopies &&
+    return (this.owed.firstOffset ?? end) >= end && this.hasSentCopies &&
       this.session.outbox.resent();
   }
 
@@ -152,12 +152,8 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     else this.#release(owed);
   }
 
-  get isStored(): boolean {
-    return true;
-  }
-
   measure(): number {
-    return this.#owed.measure() + (this.#loan?.memoryBytes ?? 0);
+    return this.owed.measure() + (this.#loan?.memoryBytes ?? 0);
   }
 
   raiseLimit(bytes: number): void {
@@ -167,9 +163,9 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   /** @param keptMs nothing is dropped unless some message has been expired for so long */
   dropExpired(keptMs = 0): boolean {
     const { clock, counters } = this.context;
-    if (!this.#owed.mayHaveExpired(clock, keptMs)) return false;
+    if (!this.owed.mayHaveExpired(clock, keptMs)) return false;
     const { expiries } = this.broadcastLog;
-    const expired = this.#owed.takeExpired(clock.monotonic(), expiries, this.#atOnce);
+    const expired = this.owed.takeExpired(clock.monotonic(), expiries, this.#atOnce);
     counters.deliveriesExpired += expired.length;
     for (const owed of expired) this.#release(this.#left(owed));
     // The reader may have been parked at one of them.
@@ -180,10 +176,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   dropOldest(cause: SubscriberLossCause): void {
     if (this.dropExpired()) return;
     shedForRoom(this.session, this.context);
-    if (!this.broadcastLog.evictions.isReported(this.#owed.firstOffset!)) {
+    if (!this.broadcastLog.evictions.isReported(this.owed.firstOffset!)) {
       this.context.subscriberLosses.ofSession(this.session, cause);
     }
-    this.#release(this.#take(this.#owed));
+    this.#release(this.#take(this.owed));
   }
 
   lost(): void {
@@ -195,7 +191,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   evicted(offsets: EvictedOffsets): void {
-    const messages = this.#owed.countOf(offsets) + (this.#copies?.countOf(offsets) ?? 0);
+    const messages = this.owed.countOf(offsets) + (this.#copies?.countOf(offsets) ?? 0);
     this.context.subscriberLosses.ofSession(this.session, "storage_full", messages);
   }
 
@@ -204,7 +200,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   get #due(): OwedList {
-    return this.#copies ?? this.#owed;
+    return this.#copies ?? this.owed;
   }
 
   #take(list = this.#due): Owed {
@@ -321,8 +317,8 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
    */
   restore(owed: Owed): void {
     if (owed.offset >= this.#end) this.#end = owed.offset + 1;
-    this.#owed.push(owed);
-    this.#owed.expires(this.broadcastLog.expiries.of(owed.offset, this.#atOnce));
+    this.owed.push(owed);
+    this.owed.expires(this.broadcastLog.expiries.of(owed.offset, this.#atOnce));
     this.session.outbox.charge(charged(owed));
   }
 

@@ -80,6 +80,21 @@ export class OwedList {
     return this.#length === 0 ? undefined : this.#pieces[0][this.#head];
   }
 
+  /** True if `other` also holds the oldest `bytes` of this list. */
+  beginsWithin(other: OwedList, bytes: number): boolean {
+    const theirs = other.#pieces;
+    let [i, place] = [0, other.#head];
+    for (const [n, piece] of this.#pieces.entries()) {
+      for (let at = n === 0 ? this.#head : 0; at < piece.length; at += 2) {
+        while (theirs[i]?.at(-2)! < piece[at]) [i, place] = [i + 1, 0];
+        while (theirs[i]?.[place] < piece[at]) place += 2;
+        if (theirs[i]?.[place] !== piece[at]) return false;
+        if ((bytes -= piece[at + 1] + OWED_BYTES) <= 0) return true;
+      }
+    }
+    return true;
+  }
+
   push(owed: Owed): void {
     const { offset, bytes } = owed;
     const last = this.#length === 0 ? undefined : this.#pieces[this.#pieces.length - 1];

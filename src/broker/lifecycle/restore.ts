@@ -91,14 +91,15 @@ export class Restoration {
       this.#groups.add(group.filter, group.name, { group, image });
       for (const offset of new Set(image.returned)) addTo(this.#returned, offset, group);
     }
-    await this.#readLog();
+    const newest = await this.#readLog();
     this.handovers = await restoreChannelRows(
       this.#channelRows,
       this.deps.routes,
       this.context,
     );
-    const wasConnected = ({ lifetime }: Session) =>
-      lifetime.login?.untilStop === true || lifetime.awaySince >= before;
+    // Release 0.8.0 stored no `untilStop`, but no message is newer than the end of such a connection.
+    const wasConnected = ({ lifetime: { login, awaySince } }: Session) =>
+      login?.untilStop === true || awaySince >= before || awaySince > newest;
     for (const each of this.#sessions.keys()) logReaders.of(each)!.restored(wasConnected(each));
     for (const { name } of groups) {
       const group = this.deps.shares.get(name);
@@ -170,13 +171,14 @@ export class Restoration {
    * - The message comes after the subscriber's stored position in the log.
    * - It matched one of the subscriber's subscriptions when it was published.
    *
-   * Messages that were in flight keep their packet identifiers.
+   * Messages that were in flight keep their packet identifiers. Resolves to the last message's time.
    */
-  async #readLog(): Promise<void> {
+  async #readLog(): Promise<bigint> {
     const { broadcastLog } = this.deps;
     const { store } = broadcastLog;
     const read = (from: Offset) =>
       from < store.next() ? store.readFrom(from, READ_RECORDS, READ_BYTES) : undefined;
+    let newest = 0n;
     for (let reading = read(store.floor()); reading !== undefined;) {
       const window = await reading;
       if (window.belowFloor) {
@@ -194,6 +196,7 @@ export class Restoration {
           : stored;
         if (record !== undefined) broadcastLog.restore(record, () => this.#owers(record));
       }
+      newest = window.records.at(-1)!.message.timestamp;
       this.#limitGarbage();
     }
     broadcastLog.payloads.restored();
@@ -201,6 +204,7 @@ export class Restoration {
     for (const rows of this.#inFlight.values()) {
       for (const { session, row } of rows) this.#endWithoutMessage(session, row);
     }
+    return newest;
   }
 
   /** At QoS 2, a PUBREL is still sent so that the client frees the packet identifier. */

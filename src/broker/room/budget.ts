@@ -99,10 +99,10 @@ export class RoomBudget {
 
   /**
    * A database file never shrinks, so others on its disk gain nothing from a recall. Loans therefore stop
-   * growing at about as much as is still free. Writes have room for half of that.
+   * growing at a quarter of what is free, since rows, indexes and the write-ahead log take room too.
    */
   get mayGrowOnDisk(): boolean {
-    return this.#storedBytes < 2 * (this.#storage?.provider.diskRoom?.bytes ?? Infinity);
+    return this.#storedBytes < (this.#storage?.provider.diskRoom?.free ?? Infinity) / 4;
   }
 
   /** The most that one queue may borrow. */
@@ -140,7 +140,7 @@ export class RoomBudget {
     while (this.queueBytes > 0 && this.left(false) < 0) {
       recallFromLargest([...this.#borrowers], this.size < MOST_BYTES ? "low_memory" : "queue_full");
     }
-    if (this.#storedBytes === 0 || this.left(true) >= 0) return;
+    if (this.#storedBytes === 0 || this.left(true) >= 0 && this.mayGrowOnDisk) return;
     const stored = this.#storedLoans;
     while (this.#storedBytes > this.storedSize) recallFromLargest(stored, "low_storage");
     if (this.#storage!.freeing >= FREE_AT_ONCE_BYTES) this.#storage!.free();
@@ -165,7 +165,8 @@ export class RoomBudget {
     const ahead = this.#storage!.provider.kind === "memory" ? this.limits.maxMessageSize : 0;
     const beyond = this.#storage!.beyond(FULL_FROM) + ahead;
     if (beyond <= 0) return;
-    this.#free(beyond, [...this.restored], (loan) => loan.unclaimed, (loan, to) => loan.cut(to));
+    const { back = [], away = [] } = Object.groupBy(this.restored, whereabouts);
+    this.#free(beyond, away, (loan) => loan.cuttable(back), (loan, to) => loan.cut(to));
   }
 
   /** Cuts those that hold most, until `bytes` become free. A message is free once all have dropped it. */
@@ -224,6 +225,7 @@ export class RoomBudget {
 }
 
 const borrowedBy = ({ borrowed }: Loan) => borrowed;
+const whereabouts = (loan: Loan) => loan.isConnected ? "back" : "away";
 
 export function largestOf(loans: Iterable<Loan>, held: (loan: Loan) => number): number {
   return Iterator.from(loans).reduce((most, loan) => Math.max(most, held(loan)), 0);

@@ -43,6 +43,10 @@ export interface BurstReader {
   readonly mayBeReading: boolean;
 }
 
+interface StoredMessages {
+  beginsWithin(other: StoredMessages, bytes: number): boolean;
+}
+
 /** A queue of pending deliveries whose size limit is `limits.session_queue_bytes`. */
 export interface Borrower {
   readonly length: number;
@@ -51,7 +55,8 @@ export interface Borrower {
    * limit.
    */
   readonly excess: number;
-  readonly isStored: boolean;
+  /** Only a queue of stored messages has it. */
+  readonly owed?: StoredMessages;
   /** True if the oldest delivery has QoS 0. Fresh ones are worth more, so no room is borrowed for it. */
   readonly oldestIsExpendable?: boolean;
   /** For queues that share a limit. The `bytes` of borrowed room are negative when it is returned. */
@@ -116,7 +121,7 @@ export class Loan {
   }
 
   get isStored(): boolean {
-    return this.list.isStored;
+    return this.list.owed !== undefined;
   }
 
   /**
@@ -149,7 +154,7 @@ export class Loan {
   /** Lets the budget recall a restored queue's room. A queue far beyond the budget was a burst. */
   #borrowAgain(): void {
     const { list, bursts: { room, limits } } = this;
-    const bytes = Math.floor(Math.min(list.excess, room.mostForOne, room.left(list.isStored)));
+    const bytes = Math.floor(Math.min(list.excess, room.mostForOne, room.left(this.isStored)));
     if (bytes > 0 && list.excess - bytes <= limits.sessionQueueBytes) this.#borrow(bytes);
   }
 
@@ -178,13 +183,19 @@ export class Loan {
     bursts.makeRoom();
   }
 
-  /** The excess of a queue whose reader is away. */
-  get unclaimed(): number {
-    return this.reader.connected || this.list.length <= 1 ? 0 : this.list.excess;
+  get isConnected(): boolean {
+    return this.reader.connected;
   }
 
-  cut(mostUnclaimed: number): void {
-    while (this.unclaimed > mostUnclaimed) this.list.dropOldest("low_storage");
+  /** Returns the excess of a restored queue, unless a cut would free nothing since one of `others` holds it. */
+  cuttable(others: readonly Loan[]): number {
+    const { excess, length, owed } = this.list;
+    if (length <= 1 || excess <= 0) return 0;
+    return others.some(({ list }) => owed!.beginsWithin(list.owed!, excess)) ? 0 : excess;
+  }
+
+  cut(excess: number): void {
+    this.#dropTo(excess, "low_storage");
   }
 
   /** Called when the delivery queue has become shorter. */
@@ -231,7 +242,7 @@ export class Loan {
   get #refusal(): SubscriberLossCause | undefined {
     const { list, bursts: { room } } = this;
     if (room.mostForOne === 0 || list.oldestIsExpendable) return "queue_full";
-    return list.isStored && room.storedSize === 0 ? "low_storage" : undefined;
+    return this.isStored && room.storedSize === 0 ? "low_storage" : undefined;
   }
 
   /** Borrows room for all that neither the limit nor the burst buffer covers. */

@@ -45,7 +45,7 @@ export interface DueDelivery {
  * until storage lists it as in flight or requeued.
  */
 export class Backlog implements Flushable, Borrower {
-  readonly #owed = new OwedList();
+  readonly owed = new OwedList();
   readonly #returned = new OwedList();
   /** The offsets of the messages that storage lists as requeued. */
   readonly #rows = new Set<Offset>();
@@ -91,7 +91,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   get length(): number {
-    return this.#owed.length + this.#returned.length;
+    return this.owed.length + this.#returned.length;
   }
 
   get excess(): number {
@@ -99,7 +99,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   get bytes(): number {
-    return this.#owed.bytes + this.#returned.bytes;
+    return this.owed.bytes + this.#returned.bytes;
   }
 
   get rows(): readonly Offset[] {
@@ -107,8 +107,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   owe(owed: Owed): void {
-    this.#owed.push(owed);
-    this.#added(this.#owed, owed);
+    this.owed.push(owed);
+    this.#added(this.owed, owed);
   }
 
   /**
@@ -116,7 +116,7 @@ export class Backlog implements Flushable, Borrower {
    * @param returned whether storage lists the message as requeued
    */
   restore(owed: Owed, since: number, returned: boolean): void {
-    const list = returned ? this.#returned : this.#owed;
+    const list = returned ? this.#returned : this.owed;
     list.push(owed);
     if (returned) this.#rows.add(owed.offset);
     this.#note(list, owed.offset, since);
@@ -160,18 +160,14 @@ export class Backlog implements Flushable, Borrower {
     if (this.excess > 0) this.#loan.added(offset, bytes);
   }
 
-  get isStored(): boolean {
-    return true;
-  }
-
   measure(): number {
-    return this.#owed.measure() + this.#returned.measure() + this.#loan.memoryBytes;
+    return this.owed.measure() + this.#returned.measure() + this.#loan.memoryBytes;
   }
 
   /** @param keptMs nothing is dropped unless some message has been expired for so long */
   dropExpired(keptMs = 0): boolean {
     const { length, context: { clock }, broadcastLog: { expiries } } = this;
-    for (const list of [this.#returned, this.#owed]) {
+    for (const list of [this.#returned, this.owed]) {
       if (!list.mayHaveExpired(clock, keptMs)) continue;
       for (const owed of list.takeExpired(clock.monotonic(), expiries, this.atOnce)) {
         this.#drop("expired", this.#left(owed));
@@ -193,7 +189,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   evicted(offsets: EvictedOffsets): void {
-    const messages = this.#owed.countOf(offsets) + this.#returned.countOf(offsets);
+    const messages = this.owed.countOf(offsets) + this.#returned.countOf(offsets);
     this.context.subscriberLosses.ofShare(this.owner, "storage_full", messages);
   }
 
@@ -230,7 +226,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   upcoming(): Iterable<Message> {
-    return this.#pages.upcoming(this.#owed.offsets());
+    return this.#pages.upcoming(this.owed.offsets());
   }
 
   hasBelow(offset: Offset): boolean {
@@ -238,11 +234,11 @@ export class Backlog implements Flushable, Borrower {
   }
 
   get #first(): Owed | undefined {
-    return this.#returned.first ?? this.#owed.first;
+    return this.#returned.first ?? this.owed.first;
   }
 
   #shift(): Owed {
-    return this.#left(this.#returned.length > 0 ? this.#returned.shift() : this.#owed.shift());
+    return this.#left(this.#returned.length > 0 ? this.#returned.shift() : this.owed.shift());
   }
 
   #left(owed: Owed): Owed {
@@ -317,7 +313,7 @@ export class Backlog implements Flushable, Borrower {
    * start would queue it again if the stored cursor stayed before it.
    */
   bypassed(): void {
-    if (this.#owed.length === 0 && this.broadcastLog.end > this.cursor) this.#touch();
+    if (this.owed.length === 0 && this.broadcastLog.end > this.cursor) this.#touch();
   }
 
   finished(offset: Offset): void {
@@ -356,7 +352,7 @@ export class Backlog implements Flushable, Borrower {
    *   result. They count as listed.
    */
   cursorWith(window: LogRows | undefined): Offset {
-    let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
+    let cursor = this.owed.firstOffset ?? this.broadcastLog.end;
     for (const [offset, holder] of this.#assigned) {
       if (holder !== window && offset < cursor) cursor = offset;
     }

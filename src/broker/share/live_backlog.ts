@@ -87,10 +87,6 @@ export class LiveBacklog implements Borrower {
     return this.length < length;
   }
 
-  get isStored(): boolean {
-    return false;
-  }
-
   measure(): number {
     return OUTGOING_BYTES * this.length + this.#loan.memoryBytes;
   }

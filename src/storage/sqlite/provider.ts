@@ -492,9 +492,12 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return { ...super.statistics(), failedChecksums: this.#failedChecksums };
   }
 
-  get diskRoom(): { bytes: number; lacking: number } {
-    const room = this.#diskRoom;
-    return { bytes: room.bytes, lacking: room.lacking(this.opened().writes.waiting.bytes) };
+  get diskRoom(): { free: number; lacking: number } {
+    const { spaceWatch, writes } = this.opened();
+    return {
+      free: spaceWatch.available + this.#freePages * this.#pageSize,
+      lacking: this.#diskRoom.lacking(writes.waiting.bytes),
+    };
   }
 
   protected measure(): Measured {

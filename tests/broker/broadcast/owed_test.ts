@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import * as fc from "fast-check";
 import { LogExpiries } from "../../../src/broker/broadcast/expiries.ts";
 import {
   charged,
@@ -26,6 +27,27 @@ Deno.test("what is reported late is due in the order of storage all the same", (
   list.push({ offset: 1, bytes: BYTES });
   assert.deepEqual(list.values().map(({ offset }) => offset), [1, 2, 3, 4, 5]);
   assert.equal(list.first?.offset, 1);
+});
+
+Deno.test("a list knows if another one holds its oldest messages", () => {
+  const offset = fc.integer({ min: 1, max: 3_000 });
+  const queue = fc.record({ end: offset, taken: offset, gaps: fc.array(offset, { maxLength: 2 }) });
+  const made = ({ end, taken, gaps }) => {
+    const list = listOf(...Array(end).keys().filter((each) => !gaps.includes(each)));
+    for (let n = taken >> 2; n > 0 && list.length > 0; n--) list.shift();
+    return list;
+  };
+  fc.assert(
+    fc.property(queue, queue, offset, (one, two, count) => {
+      const [list, other] = [made(one), made(two)];
+      const held = new Set(other.values().map(({ offset }) => offset));
+      assert.equal(
+        list.beginsWithin(other, count * charged({ offset: 0, bytes: BYTES })),
+        list.values().slice(0, count).every(({ offset }) => held.has(offset)),
+      );
+    }),
+    { seed: 1, numRuns: 200 },
+  );
 });
 
 Deno.test("an emptied list takes whatever comes next", () => {

@@ -109,6 +109,29 @@ overBoth(
   ["memory"],
 );
 
+for (const filter of ["+", "$share/g/+"]) {
+  for (const own of [0, 100]) {
+    const does = own === 0 ? "is not cut in vain" : "still yields its own messages";
+    const name =
+      `D8.70 the restored backlog of ${filter} ${does} if a reader that is back holds others`;
+    overBoth(name, BOUNDED, async (house) => {
+      await absent(house, "valve", "valve/1");
+      await send(house, "valve/1", 1, 10);
+      using _reader = await lagging(house, "x");
+      using _twin = await lagging(house, "twin", filter);
+      await send(house, "x", 200 - own);
+      await send(house, "y", own, PICTURE, 200 - own);
+      await house.restart();
+      const properties = { sessionExpiry: 60, receiveMaximum: 1 };
+      using _back = await house.client({ clientId: "x", cleanStart: false, properties });
+      await send(house, "log/x", own === 0 ? 40 : 60);
+      assert.equal(house.counters.deliveriesEvicted, 0);
+      const count = await kept(house, "twin", 200);
+      assert.ok(own === 0 ? count >= 194 : count > 60 && count < 100, `${count} are kept`);
+    }, ["memory"]);
+  }
+}
+
 overBoth(
   "a restored queue that has caught up gets no burst buffer while its reader is away",
   BOUNDED,
@@ -187,6 +210,23 @@ for (const filter of ["x", SHARE]) {
       assert.equal(await kept(started, "x", 60), 60);
     }
   });
+
+  // Release 0.8.0 leaves only this trace of a reader that was connected at its stop.
+  overBoth(
+    `D8.70 nor is a backlog of ${filter} that ends before its reader left`,
+    options,
+    async (house) => {
+      const reader = await lagging(house, "x", filter);
+      await send(house, "x", 60);
+      await house.time.pass(1);
+      reader.close();
+      await house.away("x");
+      await house.restart(1_000);
+      await send(house, "log/x", 90);
+      assert.equal(await kept(house, "x", 60), 60);
+    },
+    ["memory"],
+  );
 }
 
 for (const filter of ["x", SHARE]) {
@@ -206,7 +246,12 @@ for (const filter of ["x", SHARE]) {
     await send(house, "x", 60);
     const lacks = [5 * PICTURE];
     Object.defineProperty(house.providers.get("store"), "diskRoom", {
-      get: () => ({ bytes: 0, lacking: lacks.pop() ?? 0 }),
+      value: {
+        free: 0,
+        get lacking() {
+          return lacks.pop() ?? 0;
+        },
+      },
     });
     await house.time.pass(3_000);
     assert.deepEqual(causes(house), ["a lack of disk space"]);

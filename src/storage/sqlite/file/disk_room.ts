@@ -27,13 +27,10 @@ export class DiskRoom {
     Atomics.store(this.#cells, REFUSED, hasRefused ? 1 : 0);
   }
 
-  get bytes(): number {
-    return KIB * Atomics.load(this.#cells, ROOM);
-  }
-
   /** Returns how many bytes must be deleted for the waiting publishes, or for a refused write. */
   lacking(waitingBytes: number): number {
     if (waitingBytes === 0 && Atomics.load(this.#cells, REFUSED) === 0) return 0;
-    return Math.max(0, LEAST_ROOM_BYTES + ROOM_PER_BYTE * waitingBytes - this.bytes);
+    const room = KIB * Atomics.load(this.#cells, ROOM);
+    return Math.max(0, LEAST_ROOM_BYTES + ROOM_PER_BYTE * waitingBytes - room);
   }
 }

@@ -29,7 +29,7 @@ export class SpaceWatch {
   /** The promise of `changed` resolves when the writer thread has measured the disk again. */
   constructor(
     private readonly filePath: string,
-    private available: number,
+    public available: number,
     private readonly timers: Timers,
     private readonly changed: () => Promise<void>,
   ) {
