@@ -1,3 +1,4 @@
+import { untilItWorks } from "../../platform/async/retry.ts";
 import { fromMilliseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { errorText } from "../../platform/log/log.ts";
@@ -47,7 +48,6 @@ export class RecordedDeletions {
    */
   readonly #early = new Fifo<Message>();
   #earlyBytes = 0;
-  #opening: Promise<void> | undefined;
   #trimmedAt = -Infinity;
 
   constructor(private readonly room: OptionalSpace, private readonly context: Context) {}
@@ -58,12 +58,7 @@ export class RecordedDeletions {
   }
 
   /** A storage failure is logged, and the next call tries again. */
-  start(): Promise<void> {
-    return this.#opening ??= this.#open().catch((error) => {
-      this.#opening = undefined;
-      this.#failed(error);
-    });
-  }
+  readonly start = untilItWorks(() => this.#open(), (error) => this.#failed(error));
 
   async #open(): Promise<void> {
     const { provider } = this.room;

@@ -2,6 +2,7 @@
  * Remembers the topic filters whose data an operator has deleted. A deletion must leave no topic behind,
  * so only a hash of each filter and the places of its wildcards are kept.
  */
+import { untilItWorks } from "../../platform/async/retry.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { ERASED_FILTERS } from "../../storage/notes/bridge_kinds.ts";
@@ -24,7 +25,6 @@ export class ErasedFilters {
   /** By hash, oldest first. */
   readonly #filters = new Map<string, ErasedFilter>();
   readonly #wildcards = new Set<string>();
-  #opening: Promise<void> | undefined;
 
   constructor(private readonly provider: Provider, private readonly context: Context) {}
 
@@ -33,12 +33,7 @@ export class ErasedFilters {
   }
 
   /** A storage failure is logged, and the next call tries again. */
-  start(): Promise<void> {
-    return this.#opening ??= this.#open().catch((error) => {
-      this.#opening = undefined;
-      this.#failed(error);
-    });
-  }
+  readonly start = untilItWorks(() => this.#open(), (error) => this.#failed(error));
 
   async #open(): Promise<void> {
     const notes = await NoteStore.open(this.provider, ERASED_FILTERS);

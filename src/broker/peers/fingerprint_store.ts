@@ -3,6 +3,7 @@
  * both back. A sender's `older` ones have a note of their own. Its `newer` ones are part of the note of
  * progress, which the commit of a record writes anyway.
  */
+import { untilItWorks } from "../../platform/async/retry.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { CommitNote, NoteWrite } from "../../storage/contract.ts";
 import {
@@ -34,7 +35,6 @@ export class FingerprintStore {
   readonly #absent = new Set<SenderFingerprints>();
   #salvageId = "";
   #wasFull = false;
-  #opening: Promise<void> | undefined;
 
   /** The records that reach no database have no `room` or `progress`, and a restart forgets them. */
   constructor(
@@ -44,12 +44,7 @@ export class FingerprintStore {
   ) {}
 
   /** A storage failure is reported, and the next call tries again. */
-  open(): Promise<void> {
-    return this.#opening ??= this.#open().catch((error) => {
-      this.#opening = undefined;
-      this.failed(error);
-    });
-  }
+  readonly open = untilItWorks(() => this.#open(), (error) => this.failed(error));
 
   async #open(): Promise<void> {
     if (this.progress === undefined) return;

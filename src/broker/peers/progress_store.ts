@@ -1,4 +1,5 @@
 /** Reads the notes that a database has of the bridges that send to it. */
+import { untilItWorks } from "../../platform/async/retry.ts";
 import type { Provider } from "../../storage/contract.ts";
 import {
   LAST_SALVAGE,
@@ -25,17 +26,11 @@ export class ProgressStore {
   /** Undefined until `open` has succeeded. */
   notes: NoteStore<StoredProgress> | undefined;
   salvage: Salvage | undefined;
-  #opening: Promise<NoteStore<StoredProgress>> | undefined;
 
   constructor(readonly provider: Provider) {}
 
   /** @throws StorageFailure; the next call then tries again */
-  open(): Promise<NoteStore<StoredProgress>> {
-    return this.#opening ??= this.#open().catch((error) => {
-      this.#opening = undefined;
-      throw error;
-    });
-  }
+  readonly open = untilItWorks(() => this.#open(), (error) => Promise.reject(error));
 
   async #open(): Promise<NoteStore<StoredProgress>> {
     const notes = await NoteStore.open<StoredProgress>(this.provider, STREAM_PROGRESS);

@@ -5,6 +5,7 @@
  * table cannot be searched by id. Such a message gets a receipt in the same transaction, in each
  * provider that it is written to. If only some providers have it, a resend fills the others.
  */
+import { untilItWorks } from "../../platform/async/retry.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import { newestRecords } from "../../storage/paging/newest_records.ts";
@@ -33,7 +34,6 @@ export class Receipts {
   readonly #restored = new Map<string, ReadonlyMap<string, Offset>>();
   /** The providers that have a message which other providers still lack, by the message's key. */
   readonly #partial = new Map<string, Provider[]>();
-  #opening: Promise<void> | undefined;
 
   /** @param rooms one for each provider */
   constructor(
@@ -42,12 +42,7 @@ export class Receipts {
   ) {}
 
   /** A storage failure is logged, and the next call tries again. */
-  start(): Promise<void> {
-    return this.#opening ??= this.#open().catch((error) => {
-      this.#opening = undefined;
-      this.#failed(error);
-    });
-  }
+  readonly start = untilItWorks(() => this.#open(), (error) => this.#failed(error));
 
   async #open(): Promise<void> {
     const logs = new Map<Provider, ReceiptLog>();

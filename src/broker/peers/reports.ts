@@ -10,6 +10,7 @@
  * An entry is never stored before its value, because a resent value would then be dropped unstored.
  */
 import { createHash } from "node:crypto";
+import { untilItWorks } from "../../platform/async/retry.ts";
 import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
@@ -76,7 +77,6 @@ export class KnownReports {
   #store: LatestStore | undefined;
   readonly #entries: NoteStore<ReportEntry[]>;
   readonly #clock: NoteStore<NoteOf<typeof CLOCK_SETBACKS>>;
-  #opening: Promise<void> | undefined;
   #trimmedAt = -Infinity;
   #failing = false;
 
@@ -96,12 +96,7 @@ export class KnownReports {
   }
 
   /** A storage failure is logged, and the next call tries again. */
-  start(): Promise<void> {
-    return this.#opening ??= this.#open().catch((error) => {
-      this.#opening = undefined;
-      this.#failed(error);
-    });
-  }
+  readonly start = untilItWorks(() => this.#open(), (error) => this.#failed(error));
 
   async #open(): Promise<void> {
     const { values: store } = await NoteStore.open(this.room.provider, KNOWN_REPORTS);

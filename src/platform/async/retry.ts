@@ -31,3 +31,16 @@ export function logAndWait(msg: string, fields: LogFields, context: RetryContext
   context.log.error(msg, fields);
   return retryDelay(context.timers);
 }
+
+/** Returns a function whose calls share one run of `work`. After a failure, the next call tries again. */
+export function untilItWorks<T>(
+  work: () => Promise<T>,
+  failed: (error: unknown) => T | Promise<T>,
+): () => Promise<T> {
+  let run: Promise<T> | undefined;
+  return () =>
+    run ??= work().catch((error) => {
+      run = undefined;
+      return failed(error);
+    });
+}
