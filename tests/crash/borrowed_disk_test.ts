@@ -54,6 +54,15 @@ Deno.test("D8.72 on a disk that another program keeps full, writes get the room 
   assert.ok(count > 2_400 && count < 3_400, `${count} are kept`);
 });
 
+Deno.test("D8.72 a large message that the disk has room for recalls nothing", async () => {
+  await using disk = await SmallDisk.mount("64m");
+  await using broker = await startOn(disk, { limits: "max_message_size: 12MiB" });
+  await absent(broker, "x");
+  await send(broker, "x", 100);
+  await send(broker, "log/x", 1, 10_000_000);
+  assert.equal(await kept(broker, "x", 100), 100);
+});
+
 Deno.test("D8.72 queues that fill a disk leave room for the largest message", async () => {
   await using disk = await SmallDisk.mount("44m");
   await using broker = await startOn(disk, { limits: "max_message_size: 5MiB" });

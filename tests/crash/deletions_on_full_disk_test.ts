@@ -4,6 +4,7 @@ import { BrokerProcess, configurationText, temporaryPlace } from "../support/bro
 import { published, subscribed, takenAll } from "../support/clients.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { until } from "../support/wait.ts";
+import { absent, send } from "../support/waiting_readers.ts";
 import { WireClient } from "../support/wire.ts";
 
 const ENDED = /storage is nearly full, so a deletion waits no longer/;
@@ -53,6 +54,24 @@ Deno.test("a disk that another program fills costs the large deletion its wait, 
   await takenAll(reader, 100);
   const ended = broker.lines.filter((line) => ENDED.test(line));
   assert.ok(ended.length > 0 && ended.every((line) => line.includes("channel:log")), `${ended}`);
+});
+
+Deno.test("borrowed room yields to a full disk before a deletion loses its wait", async () => {
+  await using disk = await SmallDisk.mount("64m");
+  await using broker = await startOn(disk);
+  await publish(broker, 200);
+  await absent(broker, "x");
+  await send(broker, "x", 160);
+  broker.configure(site("1MiB"));
+  await broker.reload();
+  disk.fill();
+  let accepted = 0;
+  await until("room for 2 MB", async () => (accepted += await publish(broker, 10)) >= 125);
+  assert.deepEqual(broker.lines.filter((line) => ENDED.test(line)), []);
+  await until("the end of the wait", async () => {
+    await publish(broker, 10);
+    return broker.lines.some((line) => ENDED.test(line));
+  });
 });
 
 Deno.test("on a disk that the database fills, a slightly smaller retention makes room", async () => {

@@ -244,7 +244,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     if (this.#dropExpired()) return;
     const { qos, message } = this.#take();
     if (qos === 0) return shedAtOnce(this.session, message.topic, this.context);
-    shedForRoom(this.session, this.context);
+    shedForRoom(this.session, this.context, cause);
     this.context.subscriberLosses.ofSession(this.session, cause);
   }
 

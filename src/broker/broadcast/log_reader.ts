@@ -175,7 +175,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
 
   dropOldest(cause: SubscriberLossCause): void {
     if (this.dropExpired()) return;
-    shedForRoom(this.session, this.context);
+    shedForRoom(this.session, this.context, cause);
     if (!this.broadcastLog.evictions.isReported(this.owed.firstOffset!)) {
       this.context.subscriberLosses.ofSession(this.session, cause);
     }
@@ -323,10 +323,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   }
 
   /** Called at startup, when the session's queue and its in-flight messages are complete. */
-  restored(wasConnected: boolean): void {
+  restored(isLoan: boolean): void {
     // A kill can turn in-flight messages into queued ones, which count less towards the limit.
     const unrecorded = this.maybeSentBelow > 0 ? this.session.outbox.queueBytes / 2 : 0;
-    if (this.excess + unrecorded > 0) this.#useLoan().restored(wasConnected);
+    if (this.excess + unrecorded > 0) this.#useLoan().restored(isLoan);
   }
 
   close(): void {

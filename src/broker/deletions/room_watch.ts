@@ -95,11 +95,12 @@ export class RoomWatch implements WriteWatcher {
       this.#refusals.has("limit") || state === "refusing" || state === "full";
   }
 
-  /** Returns the least that is worth deleting for the disk, or undefined if the disk has room. */
+  /** Returns the least that is worth deleting for the disk, or undefined if it has room or loans will yield. */
   usefulBytes(): number | undefined {
     const { bytes, freeBytes = 0 } = this.provider.statistics();
     const isShort = this.#isShort(beyondMargin(this.#disk) + freeBytes);
     if (!isShort && !this.#refusals.has("disk")) return undefined;
+    if (this.context.bursts.room.onDiskOf(this.provider) >= USEFUL_BYTES.onForeignFill) return;
     const isOwnFill = 2 * bytes > (this.#disk?.size || Infinity);
     return isOwnFill ? USEFUL_BYTES.onOwnFill : USEFUL_BYTES.onForeignFill;
   }

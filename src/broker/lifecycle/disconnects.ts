@@ -267,7 +267,6 @@ export class Disconnects {
     link.end({ code: Reason.ServerShuttingDown, reason: "the broker is stopping" });
     if (session.durable) {
       session.lifetime.awaySince = this.context.clock.wall();
-      session.lifetime.login &&= { ...session.lifetime.login, untilStop: true };
       await this.storeDisconnect(session);
     }
     // The session that this one replaced may still be being deleted.

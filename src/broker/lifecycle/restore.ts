@@ -2,7 +2,7 @@ import { isUndated, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
 import { loadingCollector } from "../../platform/memory/loading.ts";
 import { defaultMemoryLimit } from "../../platform/memory/process_memory.ts";
 import type { GroupImage, InFlight, SessionImage, SessionStore } from "../../storage/contract.ts";
-import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { isPayloadPart } from "../../storage/logs/shared_payload.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { RestoredHandover } from "../channels/groups/handovers.ts";
@@ -37,6 +37,7 @@ const READ_BYTES = 2 * 1024 * 1024;
 interface RestoredGroup {
   readonly group: ShareGroup;
   readonly image: GroupImage;
+  readonly leftAt: bigint;
 }
 
 /**
@@ -50,6 +51,8 @@ export class Restoration {
   readonly #inFlight = new Map<Offset, { session: Session; row: InFlight }[]>();
   readonly #groups = new SubscriptionTree<RestoredGroup>();
   readonly #returned = new Map<Offset, ShareGroup[]>();
+  /** Of each queue's excess, how many more messages came in its reader's absence than before. */
+  readonly #absence = new Map<Session | ShareGroup, number>();
   readonly #channelRows: SessionRow[] = [];
   /** The sessions with a Will whose connection was lost because the broker stopped. */
   readonly #cut: CutWill[] = [];
@@ -88,24 +91,25 @@ export class Restoration {
     for (const image of groups) {
       const group = this.deps.shares.get(image.name);
       if (group === undefined) continue;
-      this.#groups.add(group.filter, group.name, { group, image });
+      const times = group.members.all.map(({ session }) => session.lifetime.awaySince);
+      const leftAt = times.reduce((a, b) => a > b ? a : b, 0n);
+      this.#groups.add(group.filter, group.name, { group, image, leftAt });
       for (const offset of new Set(image.returned)) addTo(this.#returned, offset, group);
     }
-    const newest = await this.#readLog();
-    this.handovers = await restoreChannelRows(
-      this.#channelRows,
-      this.deps.routes,
-      this.context,
-    );
-    // Release 0.8.0 stored no `untilStop`, but no message is newer than the end of such a connection.
-    const wasConnected = ({ lifetime: { login, awaySince } }: Session) =>
-      login?.untilStop === true || awaySince >= before || awaySince > newest;
-    for (const each of this.#sessions.keys()) logReaders.of(each)!.restored(wasConnected(each));
+    await this.#readLog();
+    this.handovers = await restoreChannelRows(this.#channelRows, this.deps.routes, this.context);
+    const isLoan = (owner: Session | ShareGroup) => (this.#absence.get(owner) ?? 0) > 0;
+    for (const each of this.#sessions.keys()) logReaders.of(each)!.restored(isLoan(each));
     for (const { name } of groups) {
       const group = this.deps.shares.get(name);
-      group?.backlog.restored(group.members.all.some(({ session }) => wasConnected(session)));
+      group?.backlog.restored(isLoan(group));
     }
     this.context.bursts.room.cutRestored();
+  }
+
+  #noteExcess(owner: Session | ShareGroup, leftAt: bigint, { timestamp }: Message): void {
+    const wasAway = leftAt < timestamp && leftAt < this.#loadedAt;
+    this.#absence.set(owner, (this.#absence.get(owner) ?? 0) + (wasAway ? 1 : -1));
   }
 
   /**
@@ -171,14 +175,13 @@ export class Restoration {
    * - The message comes after the subscriber's stored position in the log.
    * - It matched one of the subscriber's subscriptions when it was published.
    *
-   * Messages that were in flight keep their packet identifiers. Resolves to the last message's time.
+   * Messages that were in flight keep their packet identifiers.
    */
-  async #readLog(): Promise<bigint> {
+  async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;
     const { store } = broadcastLog;
     const read = (from: Offset) =>
       from < store.next() ? store.readFrom(from, READ_RECORDS, READ_BYTES) : undefined;
-    let newest = 0n;
     for (let reading = read(store.floor()); reading !== undefined;) {
       const window = await reading;
       if (window.belowFloor) {
@@ -196,7 +199,6 @@ export class Restoration {
           : stored;
         if (record !== undefined) broadcastLog.restore(record, () => this.#owers(record));
       }
-      newest = window.records.at(-1)!.message.timestamp;
       this.#limitGarbage();
     }
     broadcastLog.payloads.restored();
@@ -204,7 +206,6 @@ export class Restoration {
     for (const rows of this.#inFlight.values()) {
       for (const { session, row } of rows) this.#endWithoutMessage(session, row);
     }
-    return newest;
   }
 
   /** At QoS 2, a PUBREL is still sent so that the client frees the packet identifier. */
@@ -247,6 +248,7 @@ export class Restoration {
       const reader = logReaders.of(session)!;
       if (onlyFor === "") reader.restore(entry);
       else reader.oweCopy(entry);
+      if (reader.excess > 0) this.#noteExcess(session, session.lifetime.awaySince, message);
       owers++;
     }
     return owers + this.#queueForGroups(record, entry.bytes, sentByGroups);
@@ -279,9 +281,10 @@ export class Restoration {
     for (const group of returned) group.backlog.restore({ offset, bytes }, since, true);
     let queued = returned.size;
     if (message.qos === 0 || message.onlyFor !== "") return queued;
-    this.#groups.match(message.topic, ({ group, image }) => {
+    this.#groups.match(message.topic, ({ group, image, leftAt }) => {
       if (offset < image.cursor || sent.has(group.name) || returned.has(group)) return;
       group.backlog.restore({ offset, bytes }, since, false);
+      if (group.backlog.excess > 0) this.#noteExcess(group, leftAt, message);
       queued++;
     });
     return queued;

@@ -3,6 +3,7 @@ import { memory } from "../../platform/memory/account.ts";
 import { defaultMemoryLimit } from "../../platform/memory/process_memory.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
+import type { Provider } from "../../storage/contract.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
 import type { Loan } from "./loan.ts";
 import type { StorageRoom } from "./storage_room.ts";
@@ -15,6 +16,9 @@ export const USUAL_QUEUE_BYTES = 1024 * 1024;
 
 /** The part of the memory limit that is lent, and that loans may really take in a shortage. */
 const SHARE_OF_MEMORY = { usual: 1 / 8, slowing: 1 / 64 };
+
+/** Rows, indexes and the write-ahead log take more of a disk's free space than the messages count. */
+const SHARE_OF_DISK = 1 / 4;
 
 /** A start reads all queued messages, so even a large machine lends no more. */
 const MOST_BYTES = 256 * 1024 * 1024;
@@ -53,6 +57,8 @@ export class RoomBudget {
   readonly #borrowers = new Set<Loan>();
   readonly #memoryLimit: number;
   #storedBytes = 0;
+  /** What loans have gained beyond their part of the disk. It is negative if more has been recalled. */
+  #owedToDisk = 0;
   #storage: StorageRoom | undefined;
   #timer: Timer | undefined;
 
@@ -97,14 +103,6 @@ export class RoomBudget {
     return Math.max(0, -(this.#storage?.beyond(1 / 2) ?? -Infinity));
   }
 
-  /**
-   * A database file never shrinks, so others on its disk gain nothing from a recall. Loans therefore stop
-   * growing at a quarter of what is free, since rows, indexes and the write-ahead log take room too.
-   */
-  get mayGrowOnDisk(): boolean {
-    return this.#storedBytes < (this.#storage?.provider.diskRoom?.free ?? Infinity) / 4;
-  }
-
   /** The most that one queue may borrow. */
   get mostForOne(): number {
     return this.lends ? Math.max(0, LARGEST_BYTES - this.limits.sessionQueueBytes) : 0;
@@ -118,6 +116,13 @@ export class RoomBudget {
   /** True from three quarters of `max_bytes` on, where the buffers of bridges are cut. */
   get isStorageTight(): boolean {
     return this.#storage !== undefined && this.#storage.beyond(3 / 4) >= 0;
+  }
+
+  /** Returns about how much of the disk of `provider` is borrowed. A shared message is stored once. */
+  onDiskOf(provider: Provider): number {
+    const storage = this.#storage;
+    if (provider !== storage?.provider || provider.diskRoom === undefined) return 0;
+    return Math.min(this.#storedBytes, storage.log.store.bytes());
   }
 
   /** Returns what is not lent, which is negative if too much is. */
@@ -135,14 +140,27 @@ export class RoomBudget {
     this.#reviewLater();
   }
 
-  /** Recalls room from the largest borrowers, until no more is lent than may be. */
-  makeRoom(): void {
+  /**
+   * Recalls room from the largest borrowers, until no more is lent than may be. A database file never
+   * shrinks, so a recall gives others on its disk nothing. There, loans only stop growing in all.
+   * @param grown what a stored loan has just gained
+   */
+  makeRoom(grown = 0): void {
     while (this.queueBytes > 0 && this.left(false) < 0) {
       recallFromLargest([...this.#borrowers], this.size < MOST_BYTES ? "low_memory" : "queue_full");
     }
-    if (this.#storedBytes === 0 || this.left(true) >= 0 && this.mayGrowOnDisk) return;
+    if (this.#storedBytes === 0) return;
+    if (grown > 0) {
+      const { provider } = this.#storage!;
+      const onDisk = SHARE_OF_DISK * (provider.diskRoom?.free ?? Infinity);
+      this.#owedToDisk += Math.max(0, Math.min(grown, this.onDiskOf(provider) - onDisk));
+    }
+    if (this.left(true) >= 0 && this.#owedToDisk <= 0) return;
     const stored = this.#storedLoans;
+    const most = this.#storedBytes - this.#owedToDisk;
     while (this.#storedBytes > this.storedSize) recallFromLargest(stored, "low_storage");
+    while (this.#storedBytes > most) recallFromLargest(stored, "disk_full", FREE_AT_ONCE_BYTES);
+    this.#owedToDisk = Math.max(this.#storedBytes - most, -FREE_AT_ONCE_BYTES * stored.length);
     if (this.#storage!.freeing >= FREE_AT_ONCE_BYTES) this.#storage!.free();
   }
 
@@ -161,12 +179,14 @@ export class RoomBudget {
   /** A provider evicts by age, so the backlogs of absent readers would cost others their messages. */
   cutRestored(): void {
     if (this.restored.size === 0) return;
-    // A write to memory does not wait for the cut.
-    const ahead = this.#storage!.provider.kind === "memory" ? this.limits.maxMessageSize : 0;
-    const beyond = this.#storage!.beyond(FULL_FROM) + ahead;
+    const storage = this.#storage!;
+    // A write to memory does not wait for the cut, so up to an eighth stays free for the largest one.
+    const ahead = storage.provider.kind === "memory" ? this.limits.maxMessageSize : 0;
+    const forLargest = Math.min(storage.beyond(1) + ahead, storage.beyond(7 / 8));
+    const beyond = Math.max(storage.beyond(FULL_FROM), forLargest);
     if (beyond <= 0) return;
     const { back = [], away = [] } = Object.groupBy(this.restored, whereabouts);
-    this.#free(beyond, away, (loan) => loan.cuttable(back), (loan, to) => loan.cut(to));
+    this.#free(beyond, away, (loan) => loan.cuttable(back), cutTo);
   }
 
   /** Cuts those that hold most, until `bytes` become free. A message is free once all have dropped it. */
@@ -225,13 +245,15 @@ export class RoomBudget {
 }
 
 const borrowedBy = ({ borrowed }: Loan) => borrowed;
-const whereabouts = (loan: Loan) => loan.isConnected ? "back" : "away";
+const cutTo = (loan: Loan, excess: number) => loan.dropTo(excess, "low_storage");
+const whereabouts = (loan: Loan) => loan.reader.connected ? "back" : "away";
 
 export function largestOf(loans: Iterable<Loan>, held: (loan: Loan) => number): number {
   return Iterator.from(loans).reduce((most, loan) => Math.max(most, held(loan)), 0);
 }
 
-function recallFromLargest(loans: readonly Loan[], cause: SubscriberLossCause): void {
-  const most = Math.floor(CUT_TO * largestOf(loans, borrowedBy));
+function recallFromLargest(loans: readonly Loan[], cause: SubscriberLossCause, step = Infinity) {
+  const largest = largestOf(loans, borrowedBy);
+  const most = Math.floor(Math.max(CUT_TO * largest, largest - step));
   for (const loan of loans) loan.recall(most, cause);
 }

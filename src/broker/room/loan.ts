@@ -16,6 +16,9 @@ const CHECK_MS = 5_000;
  */
 const RETURN_MS = { least: 30_000, most: 900_000 };
 
+/** Until a queue has gained so much again, only its oldest message is looked for in other queues. */
+const COMPARE_BYTES = 256 * 1024;
+
 /** The part of `PLACE_BYTES` that a `Loan` itself holds. */
 const LOAN_PLACE_BYTES = 32;
 
@@ -75,7 +78,7 @@ export interface Borrower {
  *   |                        grows, reader reads  |  v
  *   +------------- grows, reader away -------> borrowing --- recalled ---> drops its oldest
  *                                               ^  ^
- * start -- reader had left before the stop -----+  |
+ * start -- it grew while the reader was away ---+  |
  *   +--> restored --- grows, and the reader stays away too long
  *           +-------- evictions are near, reader away ---> drops its oldest
  * ```
@@ -99,6 +102,8 @@ export class Loan {
   /** The value of `reader.progress` when the queue last grew beyond its size limit. */
   #seenAt = -1;
   #onTrust = 0;
+  /** What the queue has gained since another one was seen to hold all of its excess. */
+  #uncompared = Infinity;
   /** The excess at the start, while the queue is restored and may grow. */
   #restoredExcess: number | undefined;
 
@@ -106,7 +111,7 @@ export class Loan {
   constructor(
     private readonly bursts: Bursts,
     private readonly list: Borrower,
-    private readonly reader: BurstReader,
+    readonly reader: BurstReader,
     private readonly overhead: number,
   ) {}
 
@@ -142,11 +147,11 @@ export class Loan {
    * Called at the broker's start for a queue that may have been above its limit. It keeps its
    * messages, and may grow until its client returns. One that is larger than the burst buffer may not,
    * or repeated restarts would let it grow without end.
-   * @param wasConnected true if the reader was connected at the stop, so that this was a burst
+   * @param isLoan true if most of the excess came while the reader was away
    */
-  restored(wasConnected: boolean): void {
+  restored(isLoan: boolean): void {
     this.bursts.room.restored.add(this);
-    if (!wasConnected) this.#borrowAgain();
+    if (isLoan) this.#borrowAgain();
     const { excess } = this.list;
     if (excess <= this.bursts.limits.burstBytes) this.#restoredExcess = Math.max(0, excess);
   }
@@ -161,10 +166,10 @@ export class Loan {
   /** Called when a delivery of `bytes` was added to a queue that is above its size limit. */
   added(key: BurstKey, bytes: number): void {
     const { bursts, granted, inBurstBuffer: before, reader: { progress } } = this;
+    this.#uncompared += bytes;
     if (!granted && before === 0) {
-      const isDiskShort = this.isStored && !bursts.room.mayGrowOnDisk;
-      const refusal = this.#refusal ?? (isDiskShort ? "disk_full" : undefined);
-      return refusal ? this.#dropTo(0, refusal) : this.#borrowRest();
+      const refusal = this.#refusal;
+      return refusal ? this.dropTo(0, refusal) : this.#borrowRest();
     }
     if (progress !== this.#seenAt) this.#onTrust = 0;
     this.#seenAt = progress;
@@ -183,19 +188,14 @@ export class Loan {
     bursts.makeRoom();
   }
 
-  get isConnected(): boolean {
-    return this.reader.connected;
-  }
-
   /** Returns the excess of a restored queue, unless a cut would free nothing since one of `others` holds it. */
   cuttable(others: readonly Loan[]): number {
     const { excess, length, owed } = this.list;
     if (length <= 1 || excess <= 0) return 0;
-    return others.some(({ list }) => owed!.beginsWithin(list.owed!, excess)) ? 0 : excess;
-  }
-
-  cut(excess: number): void {
-    this.#dropTo(excess, "low_storage");
+    const bytes = this.#uncompared < COMPARE_BYTES ? 1 : excess;
+    if (!others.some(({ list }) => owed!.beginsWithin(list.owed!, bytes))) return excess;
+    if (bytes === excess) this.#uncompared = 0;
+    return 0;
   }
 
   /** Called when the delivery queue has become shorter. */
@@ -231,10 +231,10 @@ export class Loan {
     if (this.borrowed <= most) return;
     const ofBurst = Math.max(this.list.excess, this.inBurstBuffer);
     this.#borrow(most - this.borrowed);
-    this.#dropTo(ofBurst, cause);
+    this.dropTo(ofBurst, cause);
   }
 
-  #dropTo(excess: number, cause: SubscriberLossCause): void {
+  dropTo(excess: number, cause: SubscriberLossCause): void {
     while (this.list.excess > excess && this.list.length > 1) this.list.dropOldest(cause);
   }
 
@@ -247,12 +247,12 @@ export class Loan {
 
   /** Borrows room for all that neither the limit nor the burst buffer covers. */
   #borrowRest(): void {
-    const { room } = this.bursts;
+    const { bursts: { room }, borrowed: before } = this;
     const missing = this.list.excess - this.inBurstBuffer;
     if (missing <= 0) return;
     this.#borrow(missing);
     this.recall(room.mostForOne, "queue_full");
-    room.makeRoom();
+    room.makeRoom(this.isStored ? this.borrowed - before : 0);
   }
 
   #borrow(bytes: number): void {

@@ -1,4 +1,4 @@
-import { type Provider, usedBytes } from "../../storage/contract.ts";
+import { type AppendStore, type Provider, usedBytes } from "../../storage/contract.ts";
 
 /** Measures the room in the sessions' provider, and frees that of dropped messages. */
 export class StorageRoom {
@@ -8,7 +8,11 @@ export class StorageRoom {
   constructor(
     readonly provider: Provider,
     private readonly maxBytes: number | undefined,
-    private readonly log: { readonly undeletedBytes: number; flush(): Promise<void> },
+    readonly log: {
+      readonly store: AppendStore;
+      readonly undeletedBytes: number;
+      flush(): Promise<void>;
+    },
   ) {}
 
   /** Returns the bytes that are used beyond this part of `max_bytes`, which are negative below it. */

@@ -11,13 +11,14 @@ const WARN_EVERY_MS = 60_000;
  */
 const warnedAt = new WeakMap<Session, number>();
 
-export function shedForRoom(session: Session, { counters, clock, log }: Context): void {
+export function shedForRoom(session: Session, { counters, clock, log }: Context, cause?: string) {
   counters.sessionDeliveriesDropped.add("session_queue_full");
   const now = clock.monotonic();
   if (now - (warnedAt.get(session) ?? -Infinity) < WARN_EVERY_MS) return;
   warnedAt.set(session, now);
   log.warn("a session holds limits.session_queue_bytes: its oldest deliveries are dropped", {
     client: session.clientId,
+    ...cause && cause !== "queue_full" && { shortage: cause },
   });
 }
 

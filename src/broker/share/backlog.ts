@@ -27,7 +27,7 @@ export interface BacklogOwner extends BurstReader, MessageSource {
   carrier(): string | undefined;
   pump(): void;
   pumpSoon(): void;
-  overflowed(): void;
+  overflowed(cause: SubscriberLossCause): void;
 }
 
 export interface DueDelivery {
@@ -123,8 +123,8 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /** Called at startup, when the queue is complete. */
-  restored(wasConnected: boolean): void {
-    if (this.excess > 0) this.#loan.restored(wasConnected);
+  restored(isLoan: boolean): void {
+    if (this.excess > 0) this.#loan.restored(isLoan);
   }
 
   /** The requeue must already be recorded in storage. */
@@ -185,7 +185,7 @@ export class Backlog implements Flushable, Borrower {
       this.context.subscriberLosses.ofShare(this.owner, cause);
     }
     this.#drop("backlog_full");
-    this.owner.overflowed();
+    this.owner.overflowed(cause);
   }
 
   evicted(offsets: EvictedOffsets): void {

@@ -259,12 +259,13 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
       this.#place(oldest, true);
   }
 
-  overflowed(): void {
+  overflowed(cause: string): void {
     if (this.#overflowing) return;
     this.#overflowing = true;
+    const remedy = "more members, or an append channel for its topics";
     this.context.log.warn(
       "a shared group holds limits.session_queue_bytes: its oldest messages are dropped",
-      { group: this.name, remedy: "more members, or an append channel for its topics" },
+      { group: this.name, ...cause === "queue_full" ? { remedy } : { shortage: cause } },
     );
   }
 

@@ -18,7 +18,7 @@ export class LiveBacklog implements Borrower {
 
   constructor(
     private readonly group: BurstReader & {
-      overflowed(): void;
+      overflowed(cause: SubscriberLossCause): void;
       dropped(message: Message, cause: SubscriberLossCause): void;
       lastChance(oldest: Outgoing): boolean;
     },
@@ -102,6 +102,6 @@ export class LiveBacklog implements Borrower {
     this.shift();
     if (placed) return;
     this.group.dropped(oldest.message, cause);
-    this.group.overflowed();
+    this.group.overflowed(cause);
   }
 }

@@ -188,3 +188,10 @@ export const LOG_HINTS: ReadonlyMap<string, string> = new Map([
     "Stored sessions with incomplete data were deleted.",
   ],
 ]);
+
+/** A queue's limit is not the cause if its message has the field `shortage`, so these hints come first. */
+export const SHORTAGE_HINTS: ReadonlyMap<unknown, string> = new Map([
+  ["low_storage", "Storage has no spare room for this queue. Raise the provider's max_bytes."],
+  ["disk_full", "The disk has no spare room for this queue. Make room on it."],
+  ["low_memory", "Memory has no spare room for this queue. Raise limits.memory."],
+]);

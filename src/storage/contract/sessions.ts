@@ -80,8 +80,6 @@ export interface Login {
   readonly statusFrom?: Offset;
   /** Belongs to the session and not to its last login. Absent means that both numbers are 0. */
   readonly packetIds?: { readonly epoch: number; readonly refusedReleases: number };
-  /** True if the connection lasted until the broker stopped. */
-  readonly untilStop?: true;
   readonly passwordMark?: string;
   /** The login source that admitted the user. It is absent for password files and certificates. */
   readonly source?: "users" | "jwt" | "http";

@@ -139,6 +139,7 @@ Deno.test("borrowed room outlasts a stop and a kill", async () => {
   await using house = await House.open(LINE);
   await absent(house, "x");
   await absent(house, "member", "$share/g/x");
+  await house.time.pass(1);
   await send(house, "x", 60);
   const before = borrowed(house);
   await using killed = await house.killed(1_000);

@@ -60,6 +60,17 @@ for (const line of [{}, LINE]) {
   }, ["memory"]);
 }
 
+overBoth("D8.70 a large max_message_size does not cut a backlog in memory that has room", {
+  ...BOUNDED,
+  providerKeys: "max_bytes: 16MiB",
+  limits: "max_message_size: 4MiB",
+}, async (house) => {
+  using _reader = await lagging(house, "x");
+  await send(house, "x", 190);
+  await house.restart();
+  assert.equal(await kept(house, "x", 190), 190);
+}, ["memory"]);
+
 overBoth(
   "D8.70 a reader that is back keeps its restored backlog on tight storage",
   BOUNDED,
@@ -189,8 +200,11 @@ for (const filter of ["x", SHARE]) {
     `D8.71 a restored loan of ${filter} is returned before half is used`,
     options,
     async (house) => {
-      await absent(house, "x", filter);
-      await send(house, "x", 60);
+      // The reader lagged a little at an earlier stop, and has not been back.
+      using _reader = await lagging(house, "x", filter);
+      await send(house, "x", 25);
+      await house.restart(1_000);
+      await send(house, "x", 35, PICTURE, 25);
       await house.restart(1_000);
       await send(house, "log/x", 90);
       await house.settled();
@@ -211,16 +225,16 @@ for (const filter of ["x", SHARE]) {
     }
   });
 
-  // Release 0.8.0 leaves only this trace of a reader that was connected at its stop.
   overBoth(
-    `D8.70 nor is a backlog of ${filter} that ends before its reader left`,
+    `D8.70 nor is one of ${filter} that gained a little after its reader left`,
     options,
     async (house) => {
       const reader = await lagging(house, "x", filter);
-      await send(house, "x", 60);
-      await house.time.pass(1);
+      await send(house, "x", 55);
       reader.close();
       await house.away("x");
+      await house.time.pass(1);
+      await send(house, "x", 5, PICTURE, 55);
       await house.restart(1_000);
       await send(house, "log/x", 90);
       assert.equal(await kept(house, "x", 60), 60);
@@ -238,6 +252,8 @@ for (const filter of ["x", SHARE]) {
     await send(house, "log/x", 130);
     await send(house, "x", 25);
     assert.deepEqual(causes(house), OF_STORAGE);
+    const { fields } = house.log.lines.find(({ msg }) => msg.includes("holds limits."));
+    assert.deepEqual([fields.shortage, fields.remedy], ["low_storage", undefined]);
   }, ["memory"]);
 
   Deno.test(`D8.72 ${filter} gives a disk what it lacks once, and the alert blames the disk`, async () => {
@@ -258,6 +274,42 @@ for (const filter of ["x", SHARE]) {
     assert.equal(await kept(house, "x", 60), 53);
   });
 }
+
+/** Opens a broker whose disk always has so much free that queues may borrow 2 MB of it. */
+async function onSmallDisk(): Promise<House> {
+  const house = await House.open(LINE);
+  const value = { free: 8_000_000, lacking: 0 };
+  Object.defineProperty(house.providers.get("store"), "diskRoom", { value });
+  return house;
+}
+
+Deno.test("D8.72 at a quarter of the disk, the largest borrower makes way for the next", async () => {
+  await using house = await onSmallDisk();
+  for (const reader of ["old", "y"]) await absent(house, reader);
+  await send(house, "old", 100);
+  await send(house, "y", 35);
+  assert.equal(await kept(house, "y", 35), 35);
+  const count = await kept(house, "old", 100);
+  assert.ok(count > 40 && count < 50, `${count} are kept`);
+});
+
+Deno.test("D8.72 a burst that becomes a loan gets no more of the disk", async () => {
+  await using house = await onSmallDisk();
+  const reader = await lagging(house, "x");
+  await send(house, "x", 150);
+  reader.close();
+  await house.away("x");
+  await house.time.pass(11_000);
+  const count = await kept(house, "x", 150);
+  assert.ok(count > 55 && count < 65, `${count} are kept`);
+});
+
+Deno.test("D8.72 a message that several queues hold counts once on the disk", async () => {
+  await using house = await onSmallDisk();
+  for (const reader of ["a", "b", "c", "d"]) await absent(house, reader, "x");
+  await send(house, "x", 38);
+  assert.equal(await kept(house, "a", 38), 38);
+});
 
 Deno.test("the alert blames the memory for a small budget and a shortage, and the queue for 16 MiB", async () => {
   for (

@@ -4,8 +4,8 @@ const MOST_KIB = 2 ** 31 - 1;
 /** Even a small publish takes a page of several tables, and a test write takes 64 KiB. */
 const LEAST_ROOM_BYTES = 128 * KIB;
 
-/** Rows and indexes take more than their messages count. */
-const ROOM_PER_BYTE = 2;
+/** Rows and indexes can double the room of small messages, but add little to this much or more. */
+const DOUBLED_BYTES = 1024 * KIB;
 
 const ROOM = 0;
 const REFUSED = 1;
@@ -31,6 +31,7 @@ export class DiskRoom {
   lacking(waitingBytes: number): number {
     if (waitingBytes === 0 && Atomics.load(this.#cells, REFUSED) === 0) return 0;
     const room = KIB * Atomics.load(this.#cells, ROOM);
-    return Math.max(0, LEAST_ROOM_BYTES + ROOM_PER_BYTE * waitingBytes - room);
+    const needed = waitingBytes + Math.min(waitingBytes, DOUBLED_BYTES + waitingBytes / 64);
+    return Math.max(0, LEAST_ROOM_BYTES + needed - room);
   }
 }
