@@ -84,7 +84,7 @@ function unpackPackage(machine: Machine, version: string) {
     dpkg -L saguin | tail -n +2 | tar -cf - --no-recursion -T - 2>/dev/null | tar -xf -
     for name in postinst prerm postrm; do cp /var/lib/dpkg/info/saguin.$name DEBIAN/$name; done
     dpkg -s saguin | sed "/^Status/d; s/^Version.*/Version: $1/" >DEBIAN/control
-    dpkg-deb -Znone --build . ../next.deb; cd ..; rm -r tree; dpkg --unpack next.deb`,
+    TMPDIR=/root dpkg-deb -Znone --build . ../next.deb; cd ..; rm -r tree; dpkg --unpack next.deb`,
     version,
   );
 }
@@ -124,6 +124,29 @@ Deno.test("the package says that its new version does not start, and how to go b
   await unpackPackage(machine, "3");
   await machine.run("systemctl disable saguin");
   assert.doesNotMatch(await machine.run("dpkg --configure saguin"), /does not start/);
+});
+
+Deno.test("the package raises no doubt about a service whose file needs its variables", async () => {
+  await using machine = await Machine.boot();
+  await installPackage(machine);
+  await machine.run(`mkdir /etc/systemd/system/saguin.service.d`);
+  machine.write("/etc/systemd/system/saguin.service.d/a.conf", "[Service]\nEnvironment=NAME=gw\n");
+  await machine.run(`sed -i 's/id: saguin /id: "\${env:NAME}" /' ${CONFIG}; grep env: ${CONFIG}`);
+  await unpackPackage(machine, "2");
+  assert.doesNotMatch(await machine.run("dpkg --configure saguin"), /^saguin: /m);
+  await eventually(machine, `NAME=gw saguin --health ${CONFIG}`);
+});
+
+Deno.test("the package makes room for its next executable on a tight disk", async () => {
+  await using machine = await Machine.boot();
+  await installPackage(machine);
+  await machine.run(`mkdir -p /usr/lib/saguin; head -c 20M /dev/zero >/usr/lib/saguin/runtime-old
+    head -c 10M /dev/zero >>/usr/bin/saguin
+    mount -o remount,size=$(($(df -k --output=used /usr | tail -n 1) + 5000))k /
+    mount -t tmpfs elsewhere /root`);
+  await unpackPackage(machine, "2");
+  await machine.run("dpkg --configure saguin");
+  await eventually(machine, `saguin --health ${CONFIG}`);
 });
 
 /** Stands for a disk with room for one version. It must not lose the folder of a running broker. */
