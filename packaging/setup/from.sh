@@ -36,6 +36,7 @@ from_restore() {
     "$(id -g "$SERVICE_USER")" "$BACKUP_DIR" "$BACKUP_FILES" >"$WORK/from-restored"
   fact note "$WORK/from-restored" >>"$WORK/notes"
   allow_low_ports "$FROM_PORTS"
+  recall_move
   # A move from mosquitto puts its copies there. On the same machine, its hook may still renew them.
   if [ -d "$ETC/tls" ] && [ ! -e "$CERTBOT_HOOK" ]; then
     note "Backups hold no hook of certbot, so see to it that the certificates in $ETC/tls are renewed, or they expire." \
@@ -43,4 +44,16 @@ from_restore() {
   fi
   # The site keeps its listeners, so certificates that none of them names would only mislead.
   [ "$(fact tls "$WORK/from")" = yes ] || TLS=no
+}
+
+# Backups hold neither the mark of a move nor mosquitto's drop-in, but the move has signed its configuration.
+recall_move() {
+  from_source=$(sed -n '1{/^# Check a change with/!q;}; 2s/^# Made from \(.*\)\.$/\1/p' "$CONFIG" 2>/dev/null) || return 0
+  [ -n "$from_source" ] || return 0
+  say "$from_source" | write_file "$MOVED_MARK" root:root 644
+  # A mosquitto that runs or is enabled has other work by now.
+  [ -n "$(systemctl show -p FragmentPath --value mosquitto.service)" ] && [ "$(unit_pid mosquitto.service)" = 0 ] &&
+    ! systemctl is-enabled mosquitto.service >/dev/null || return 0
+  hold_mosquitto_back
+  note "This site has replaced mosquitto, so $MOSQUITTO_DROP_IN keeps that from starting."
 }

@@ -34,18 +34,36 @@ ask_mosquitto_to_save() {
   [ "$MOSQUITTO_PID" != 0 ] || return 0
   MOSQUITTO_STATE=unsaved
   MOSQUITTO_DATABASE=$(step mosquitto-database "$MOSQUITTO_FILE")
-  [ -n "$MOSQUITTO_DATABASE" ] && catches_usr1 "$MOSQUITTO_PID" || return 0
+  [ -n "$MOSQUITTO_DATABASE" ] || return 0
+  require_room_to_save
+  catches_usr1 "$MOSQUITTO_PID" || return 0
   mosquitto_before=$(stamp_of "$MOSQUITTO_DATABASE") mosquitto_idle=0
   say "Asking mosquitto to save its data."
   kill -USR1 "$MOSQUITTO_PID"
   # It writes a file beside the database and then renames that. The time for which it has that open does not count.
   while [ "$(stamp_of "$MOSQUITTO_DATABASE")" = "$mosquitto_before" ]; do
-    [ $mosquitto_idle -lt 25 ] || return 0
-    find "/proc/$MOSQUITTO_PID/fd" -type l -printf '%l\n' 2>/dev/null | grep -qF "/${MOSQUITTO_DATABASE##*/}." ||
+    if [ $mosquitto_idle -ge 25 ]; then
+      # A relative path has two possible places, and the right one shows only once the file exists.
+      mosquitto_found=$(step mosquitto-database "$MOSQUITTO_FILE")
+      [ "$mosquitto_found" != "$MOSQUITTO_DATABASE" ] || return 0
+      MOSQUITTO_DATABASE=$mosquitto_found
+      break
+    fi
+    find "/proc/$MOSQUITTO_PID/fd" -type l -printf '%l\n' 2>/dev/null | grep -qF "/${MOSQUITTO_DATABASE##*/}.new" ||
       mosquitto_idle=$((mosquitto_idle + 1))
     sleep 0.2
   done
   MOSQUITTO_STATE=saves
+}
+
+# mosquitto 2.0 overlooks a failed write at the end of its file, and replaces the database with the cut one.
+require_room_to_save() {
+  mosquitto_folder=$(nearest "${MOSQUITTO_DATABASE%/*}" test -d)
+  mosquitto_kib=$(($(stat -Lc %s "$MOSQUITTO_DATABASE" 2>/dev/null || say 0) * 2 / 1024 + 1024))
+  # Some file systems report no size.
+  stat -f -c '%b %a %S' "$mosquitto_folder/" | awk -v kib=$mosquitto_kib '{ exit $1 > 0 && $2 * $3 < kib * 1024 }' ||
+    die "the disk of $MOSQUITTO_DATABASE is too full for mosquitto to save safely, so nothing was changed." \
+      "Do not stop or restart mosquitto, which could lose its data. Free $((mosquitto_kib / 1024 + 1)) MiB there, and run the same command again."
 }
 
 # The signal would end a mosquitto that is still loading its database.
@@ -121,7 +139,10 @@ start_units() {
 
 # A unit that requires mosquitto would start a disabled one, and fail with a masked one. A condition that
 # does not hold is no failure.
-mosquitto_drop_in() {
+hold_mosquitto_back() {
+  mkdir -p "${MOSQUITTO_DROP_IN%/*}"
   say "# saguin-setup wrote this file. mosquitto does not start while saguin.service is enabled." "[Unit]" \
-    "ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/saguin.service" "After=saguin.service"
+    "ConditionPathExists=!/etc/systemd/system/multi-user.target.wants/saguin.service" "After=saguin.service" |
+    write_file "$MOSQUITTO_DROP_IN" root:root 644
+  systemctl daemon-reload
 }

@@ -78,12 +78,8 @@ finish_move() {
   RESTART=yes
   start_service
   await_health
-  if [ -e "$MOVE/service" ]; then
-    # Enabling saguin.service then switches both at once.
-    mkdir -p "${MOSQUITTO_DROP_IN%/*}"
-    mosquitto_drop_in | write_file "$MOSQUITTO_DROP_IN" root:root 644
-    systemctl daemon-reload
-  fi
+  # Enabling saguin.service then switches both at once.
+  if [ -e "$MOVE/service" ]; then hold_mosquitto_back; fi
   if [ -e "$MOVE/hook" ]; then
     mkdir -p "${CERTBOT_HOOK%/*}"
     write_file "$CERTBOT_HOOK" root:root 755 <"$MOVE/hook"

@@ -128,6 +128,33 @@ Deno.test("a mosquitto that does not save is found out, and the printed commands
   assert.equal(await read(machine, "-t door"), "new\n");
 });
 
+Deno.test("mosquitto is neither asked to save nor stopped on a full disk", async () => {
+  await using machine = await Machine.boot();
+  await installMosquitto(machine);
+  await machine.run(`systemctl stop mosquitto; cd /var/lib
+    mount -t tmpfs -o size=3m,uid=$(id -u mosquitto) small mosquitto; systemctl start mosquitto
+    mosquitto_pub -q 1 -r -t door -m shut; systemctl restart mosquitto
+    cp mosquitto/mosquitto.db /tmp; ! cat /dev/zero >mosquitto/download`);
+  await expectRefusal(machine, /too full.*Free 2 MiB/s, ...FROM_MOSQUITTO, "--yes");
+  await machine.run("cd /var/lib/mosquitto; cmp mosquitto.db /tmp/mosquitto.db; rm download");
+  await setUp(machine, ...FROM_MOSQUITTO);
+  assert.equal(await read(machine, "-t door"), "shut\n");
+});
+
+Deno.test("the trial finds a first database by a relative path, and is not held up by a log of its name", async () => {
+  await using machine = await Machine.boot();
+  const file = (location: string) =>
+    `persistence true\npersistence_file mosquitto\npersistence_location ${location}\n` +
+    "log_dest file /var/log/mosquitto/mosquitto.log\n";
+  await installMosquitto(machine, { "mosquitto.conf": file("/etc/") });
+  await machine.run("mosquitto_pub -q 1 -r -t door -m shut");
+  await expectRefusal(machine, /did not save/, ...FROM_MOSQUITTO);
+  machine.write("/etc/mosquitto/mosquitto.conf", file("var/lib/mosquitto/"), 0o644);
+  await machine.run("systemctl reload mosquitto");
+  await setUp(machine, ...FROM_MOSQUITTO);
+  assert.equal(await read(machine, "-t door"), "shut\n");
+});
+
 Deno.test("a move that is taken back says so if mosquitto's stop has lost data", async () => {
   await using machine = await Machine.boot();
   await installMosquitto(machine);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Machine } from "../../packaging/setup/machine.ts";
 import { brokers, installMosquitto, only } from "./mosquitto.ts";
-import { CONFIG, installPackage } from "./site.ts";
+import { CONFIG, eventually, installPackage } from "./site.ts";
 
 const METER = "-V 5 -u meter -P secret -q 1";
 const MOVE = "saguin-setup --from /etc/mosquitto --yes";
@@ -42,9 +42,20 @@ Deno.test("mosquitto's users never stay without their ACL", async (t) => {
     await expectRefused(machine);
   });
 
+  await t.step("a site that comes back from its backup knows of the move", async () => {
+    await eventually(machine, "find /var/backups/saguin -name '*Z.db' | grep .");
+    await machine.run("dpkg --purge saguin");
+    await installPackage(machine);
+    assert.doesNotMatch(await machine.run("saguin-setup --from /var/backups/saguin"), /MQTT user/);
+    await machine.run("systemctl stop saguin; systemctl start mosquitto; systemctl start saguin");
+    assert.deepEqual(await brokers(machine), only("saguin"));
+  });
+
   await t.step("a new site in its place has new logins", async () => {
     await machine.run(`systemctl stop saguin; rm -r ${CONFIG} /var/lib/saguin/*`);
-    const report = await machine.run("saguin-setup; test ! -e /etc/saguin/.moved-from");
+    const report = await machine.run(
+      "saguin-setup --backup-dir /srv/new; test ! -e /etc/saguin/.moved-from",
+    );
     assert.match(report, /MQTT user +device +password.*users.passwd.moved/s);
     await expectRefused(machine);
   });
