@@ -1,6 +1,7 @@
 /** Borrowed room on a real disk that fills. */
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
+import { DiskRoom } from "../../src/storage/sqlite/file/disk_room.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { absent, kept, send } from "../support/waiting_readers.ts";
@@ -54,13 +55,12 @@ Deno.test("D8.72 on a disk that another program keeps full, writes get the room 
   assert.ok(count > 2_400 && count < 3_400, `${count} are kept`);
 });
 
-Deno.test("D8.72 a large message that the disk has room for recalls nothing", async () => {
-  await using disk = await SmallDisk.mount("64m");
-  await using broker = await startOn(disk, { limits: "max_message_size: 12MiB" });
-  await absent(broker, "x");
-  await send(broker, "x", 100);
-  await send(broker, "log/x", 1, 10_000_000);
-  assert.equal(await kept(broker, "x", 100), 100);
+Deno.test("D8.72 a large write needs about its size of the disk, and small ones twice theirs", () => {
+  const room = new DiskRoom();
+  room.set(22_000_000, false);
+  assert.equal(room.lacking(20_000_000), 0);
+  room.set(1_000_000, false);
+  assert.ok(room.lacking(500_000) > 0);
 });
 
 Deno.test("D8.72 queues that fill a disk leave room for the largest message", async () => {

@@ -130,11 +130,16 @@ Deno.test("the package raises no doubt about a service whose file needs its vari
   await using machine = await Machine.boot();
   await installPackage(machine);
   await machine.run(`mkdir /etc/systemd/system/saguin.service.d`);
-  machine.write("/etc/systemd/system/saguin.service.d/a.conf", "[Service]\nEnvironment=NAME=gw\n");
-  await machine.run(`sed -i 's/id: saguin /id: "\${env:NAME}" /' ${CONFIG}; grep env: ${CONFIG}`);
+  machine.write(
+    "/etc/systemd/system/saguin.service.d/a.conf",
+    "[Service]\nEnvironment=SAGUIN_NAME=gw\n",
+  );
+  await machine.run(
+    `sed -i 's/id: saguin /id: "\${env:SAGUIN_NAME}" /' ${CONFIG}; grep env: ${CONFIG}`,
+  );
   await unpackPackage(machine, "2");
   assert.doesNotMatch(await machine.run("dpkg --configure saguin"), /^saguin: /m);
-  await eventually(machine, `NAME=gw saguin --health ${CONFIG}`);
+  await eventually(machine, `SAGUIN_NAME=gw saguin --health ${CONFIG}`);
 });
 
 Deno.test("the package makes room for its next executable on a tight disk", async () => {
