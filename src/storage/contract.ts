@@ -159,8 +159,8 @@ export interface Provider {
   ingest(): IngestStore;
   /** Never throws. Success or failure is passed to `entry.settled`. */
   submit(entry: PublishEntry): void;
-  /** Called at the beginning of each `submit`. It must not use the provider. */
-  onSubmit?: (() => void) | undefined;
+  /** Called at the beginning of each `submit`. It may use only a memory provider. */
+  onSubmit?: ((bytes: number) => void) | undefined;
   /** Only SQLite has it, since a deletion in PostgreSQL makes no room for other tables. */
   readonly diskRoom?: {
     /** The free space of the disk about a second ago, plus the database's free pages. */

@@ -51,8 +51,8 @@ export class Restoration {
   readonly #inFlight = new Map<Offset, { session: Session; row: InFlight }[]>();
   readonly #groups = new SubscriptionTree<RestoredGroup>();
   readonly #returned = new Map<Offset, ShareGroup[]>();
-  /** Of each queue's excess, how many more messages came in its reader's absence than before. */
-  readonly #absence = new Map<Session | ShareGroup, number>();
+  /** For each queue above its limit, whether it passed that after its reader had left. */
+  readonly #isLoan = new Map<Session | ShareGroup, boolean>();
   readonly #channelRows: SessionRow[] = [];
   /** The sessions with a Will whose connection was lost because the broker stopped. */
   readonly #cut: CutWill[] = [];
@@ -98,7 +98,7 @@ export class Restoration {
     }
     await this.#readLog();
     this.handovers = await restoreChannelRows(this.#channelRows, this.deps.routes, this.context);
-    const isLoan = (owner: Session | ShareGroup) => (this.#absence.get(owner) ?? 0) > 0;
+    const isLoan = (owner: Session | ShareGroup) => this.#isLoan.get(owner) === true;
     for (const each of this.#sessions.keys()) logReaders.of(each)!.restored(isLoan(each));
     for (const { name } of groups) {
       const group = this.deps.shares.get(name);
@@ -108,8 +108,7 @@ export class Restoration {
   }
 
   #noteExcess(owner: Session | ShareGroup, leftAt: bigint, { timestamp }: Message): void {
-    const wasAway = leftAt < timestamp && leftAt < this.#loadedAt;
-    this.#absence.set(owner, (this.#absence.get(owner) ?? 0) + (wasAway ? 1 : -1));
+    this.#isLoan.getOrInsert(owner, leftAt < timestamp && leftAt < this.#loadedAt);
   }
 
   /**

@@ -110,7 +110,7 @@ export class RoomBudget {
 
   useStorage(storage: StorageRoom): void {
     this.#storage = storage;
-    storage.watch(() => this.#review());
+    storage.watch(() => this.#review(), (bytes) => this.cutRestored(bytes));
   }
 
   /** True from three quarters of `max_bytes` on, where the buffers of bridges are cut. */
@@ -150,11 +150,10 @@ export class RoomBudget {
       recallFromLargest([...this.#borrowers], this.size < MOST_BYTES ? "low_memory" : "queue_full");
     }
     if (this.#storedBytes === 0) return;
-    if (grown > 0) {
-      const { provider } = this.#storage!;
-      const onDisk = SHARE_OF_DISK * (provider.diskRoom?.free ?? Infinity);
-      this.#owedToDisk += Math.max(0, Math.min(grown, this.onDiskOf(provider) - onDisk));
-    }
+    const provider = grown > 0 ? this.#storage?.provider : undefined;
+    const free = provider?.diskRoom?.free;
+    const beyond = free === undefined ? 0 : this.onDiskOf(provider!) - SHARE_OF_DISK * free;
+    this.#owedToDisk += Math.max(0, Math.min(grown, beyond));
     if (this.left(true) >= 0 && this.#owedToDisk <= 0) return;
     const stored = this.#storedLoans;
     const most = this.#storedBytes - this.#owedToDisk;
@@ -177,13 +176,10 @@ export class RoomBudget {
   }
 
   /** A provider evicts by age, so the backlogs of absent readers would cost others their messages. */
-  cutRestored(): void {
+  cutRestored(nextWriteBytes = 0): void {
     if (this.restored.size === 0) return;
-    const storage = this.#storage!;
-    // A write to memory does not wait for the cut, so up to an eighth stays free for the largest one.
-    const ahead = storage.provider.kind === "memory" ? this.limits.maxMessageSize : 0;
-    const forLargest = Math.min(storage.beyond(1) + ahead, storage.beyond(7 / 8));
-    const beyond = Math.max(storage.beyond(FULL_FROM), forLargest);
+    this.#storage!.changed();
+    const beyond = this.#storage!.beyond(FULL_FROM) + nextWriteBytes;
     if (beyond <= 0) return;
     const { back = [], away = [] } = Object.groupBy(this.restored, whereabouts);
     this.#free(beyond, away, (loan) => loan.cuttable(back), cutTo);

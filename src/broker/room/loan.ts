@@ -102,7 +102,8 @@ export class Loan {
   /** The value of `reader.progress` when the queue last grew beyond its size limit. */
   #seenAt = -1;
   #onTrust = 0;
-  /** What the queue has gained since another one was seen to hold all of its excess. */
+  /** Another queue that was seen to hold all of the excess, and what this one has gained since. */
+  #heldBy: Loan | undefined;
   #uncompared = Infinity;
   /** The excess at the start, while the queue is restored and may grow. */
   #restoredExcess: number | undefined;
@@ -147,7 +148,7 @@ export class Loan {
    * Called at the broker's start for a queue that may have been above its limit. It keeps its
    * messages, and may grow until its client returns. One that is larger than the burst buffer may not,
    * or repeated restarts would let it grow without end.
-   * @param isLoan true if most of the excess came while the reader was away
+   * @param isLoan true if it passed its limit while the reader was away
    */
   restored(isLoan: boolean): void {
     this.bursts.room.restored.add(this);
@@ -193,7 +194,9 @@ export class Loan {
     const { excess, length, owed } = this.list;
     if (length <= 1 || excess <= 0) return 0;
     const bytes = this.#uncompared < COMPARE_BYTES ? 1 : excess;
-    if (!others.some(({ list }) => owed!.beginsWithin(list.owed!, bytes))) return excess;
+    const holds = (it: Loan) => it.reader.connected && owed!.beginsWithin(it.list.owed!, bytes);
+    if (this.#heldBy === undefined || !holds(this.#heldBy)) this.#heldBy = others.find(holds);
+    if (this.#heldBy === undefined) return excess;
     if (bytes === excess) this.#uncompared = 0;
     return 0;
   }

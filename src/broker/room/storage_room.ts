@@ -45,8 +45,10 @@ export class StorageRoom {
   }
 
   /** Calls `review` after publishes have been submitted, if anybody has called `beyond` before. */
-  watch(review: () => void): void {
-    this.provider.onSubmit = () => {
+  watch(review: () => void, makeRoomFor: (bytes: number) => void): void {
+    this.provider.onSubmit = (bytes) => {
+      // A write to memory cannot wait for a deletion.
+      if (this.provider.kind === "memory") makeRoomFor(bytes);
       if (this.#used === undefined) return;
       this.changed();
       // The provider is in the middle of a write, and the review may delete messages.

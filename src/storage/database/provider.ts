@@ -330,10 +330,10 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     return this.deps;
   }
 
-  onSubmit: (() => void) | undefined;
+  onSubmit: ((bytes: number) => void) | undefined;
 
   submit(entry: PublishEntry): void {
-    this.onSubmit?.();
+    this.onSubmit?.(entry.bytes);
     this.writeWatcher?.submitted(entry.bytes);
     this.opened().writes.submit(entry);
   }

@@ -272,11 +272,11 @@ export class MemoryProvider implements Provider {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no ingest tables`);
   }
 
-  onSubmit: (() => void) | undefined;
+  onSubmit: ((bytes: number) => void) | undefined;
 
   /** Stores a publish synchronously, and calls `entry.settled` before returning. */
   submit(entry: PublishEntry): void {
-    this.onSubmit?.();
+    this.onSubmit?.(entry.bytes);
     this.writeWatcher?.submitted(entry.bytes);
     // This provider has no AMQP or ingest store, so rows of those kinds never arrive here.
     const release = entry.rows[0]?.kind === "release" ? entry.rows[0] : undefined;

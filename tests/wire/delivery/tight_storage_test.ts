@@ -60,15 +60,21 @@ for (const line of [{}, LINE]) {
   }, ["memory"]);
 }
 
-overBoth("D8.70 a large max_message_size does not cut a backlog in memory that has room", {
+overBoth("D8.70 a large max_message_size cuts a backlog in memory only for a large message", {
   ...BOUNDED,
   providerKeys: "max_bytes: 16MiB",
   limits: "max_message_size: 4MiB",
 }, async (house) => {
+  await absent(house, "valve");
+  await send(house, "valve", 1, 10);
   using _reader = await lagging(house, "x");
   await send(house, "x", 190);
   await house.restart();
-  assert.equal(await kept(house, "x", 190), 190);
+  await send(house, "log/x", 1);
+  assert.deepEqual(causes(house), []);
+  await send(house, "log/x", 1, 4_000_000);
+  assert.deepEqual([causes(house), house.counters.deliveriesEvicted], [OF_STORAGE, 0]);
+  assert.equal(await kept(house, "valve", 1), 1);
 }, ["memory"]);
 
 overBoth(
@@ -200,11 +206,10 @@ for (const filter of ["x", SHARE]) {
     `D8.71 a restored loan of ${filter} is returned before half is used`,
     options,
     async (house) => {
-      // The reader lagged a little at an earlier stop, and has not been back.
+      // The reader was connected at an earlier stop, and has not been back.
       using _reader = await lagging(house, "x", filter);
-      await send(house, "x", 25);
       await house.restart(1_000);
-      await send(house, "x", 35, PICTURE, 25);
+      await send(house, "x", 60);
       await house.restart(1_000);
       await send(house, "log/x", 90);
       await house.settled();
@@ -226,15 +231,15 @@ for (const filter of ["x", SHARE]) {
   });
 
   overBoth(
-    `D8.70 nor is one of ${filter} that gained a little after its reader left`,
+    `D8.70 nor is one of ${filter} that went on growing after its reader left`,
     options,
     async (house) => {
       const reader = await lagging(house, "x", filter);
-      await send(house, "x", 55);
+      await send(house, "x", 25);
       reader.close();
       await house.away("x");
       await house.time.pass(1);
-      await send(house, "x", 5, PICTURE, 55);
+      await send(house, "x", 35, PICTURE, 25);
       await house.restart(1_000);
       await send(house, "log/x", 90);
       assert.equal(await kept(house, "x", 60), 60);
