@@ -142,7 +142,7 @@ export class RoomBudget {
 
   /**
    * Recalls room from the largest borrowers, until no more is lent than may be. A database file never
-   * shrinks, so a recall gives others on its disk nothing. There, loans only stop growing in all.
+   * shrinks, so a recall gives others on its disk nothing. There, only their total stops growing.
    * @param grown what a stored loan has just gained
    */
   makeRoom(grown = 0): void {
