@@ -2,7 +2,8 @@
 import type { ImportPass } from "../ingest/maintenance/imported.ts";
 import { IMPORTED_ID } from "../storage/contract/ingest.ts";
 import type { Documents } from "./documents.ts";
-import { cited, type FileReading, type ImportFlags, ImportStopped, shellWord } from "./reading.ts";
+import { cited, type FileReading, type ImportFlags, ImportStopped } from "./reading.ts";
+import { shellWord } from "../platform/text/for_shell.ts";
 import { type TopicChoice, Topics } from "./topics.ts";
 
 const ruleOf = ({ templates, filters }: TopicChoice) => JSON.stringify([templates, filters]);

@@ -60,11 +60,6 @@ export interface LineFormat {
 /** The import cannot go on until the user has done what the message says. */
 export class ImportStopped extends Error {}
 
-/** Quotes the value of a flag, so that it can be typed as it stands. */
-export function shellWord(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
-}
-
 /** Quotes a text from the file for a message. */
 export function cited(text: string): string {
   return `"${text.length > 60 ? `${text.slice(0, 60)}...` : text}"`;

@@ -1,7 +1,8 @@
 /** Learns from all lines of a CSV file what a single line does not show. */
 import { bracketsOf } from "./documents.ts";
 import { splitUnit } from "./numbers.ts";
-import { cited, type ImportRemark, ImportStopped, shellWord } from "./reading.ts";
+import { cited, type ImportRemark, ImportStopped } from "./reading.ts";
+import { shellWord } from "../platform/text/for_shell.ts";
 
 /** A number of cells is usual if it recurs within this many lines. A lone short line may be torn. */
 const NEARBY_LINES = 10;

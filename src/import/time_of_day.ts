@@ -1,6 +1,7 @@
 /** Handles a time of day that has a column of its own. */
 import type { CsvHeader } from "./header.ts";
-import { cited, MIDNIGHT, shellWord } from "./reading.ts";
+import { cited, MIDNIGHT } from "./reading.ts";
+import { shellWord } from "../platform/text/for_shell.ts";
 
 /** Limits the memory. A date counts once for each topic. */
 const MOST_DATES = 10_000;

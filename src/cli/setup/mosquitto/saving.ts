@@ -4,7 +4,7 @@ import { dirname, isAbsolute } from "node:path/posix";
 import { databaseLine } from "../../../mosquitto/carry_over.ts";
 import type { Installation } from "../../../mosquitto/installation.ts";
 import type { MosquittoImport } from "../../../mosquitto/move.ts";
-import { shellWord } from "./tls_copies.ts";
+import { shellWord } from "../../../platform/text/for_shell.ts";
 
 /**
  * `saves` and `unsaved` are about a running mosquitto that was asked to save. `lost` means that the

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import type { MosquittoImport } from "../../../mosquitto/move.ts";
 import { readNamedFile } from "../../../platform/files.ts";
+import { shellWord } from "../../../platform/text/for_shell.ts";
 import { NewPlaces } from "../from/places.ts";
 import { isBelow } from "../from/plain_files.ts";
 import type { YamlText } from "../yaml_text.ts";
@@ -73,8 +74,4 @@ if systemctl --quiet is-active saguin.service; then systemctl reload saguin.serv
 function holds(path: string, bytes: Uint8Array): boolean {
   return existsSync(path) &&
     isDeepStrictEqual(new Uint8Array(readNamedFile(path)), new Uint8Array(bytes));
-}
-
-export function shellWord(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
 }
