@@ -150,10 +150,11 @@ export class RoomBudget {
       recallFromLargest([...this.#borrowers], this.size < MOST_BYTES ? "low_memory" : "queue_full");
     }
     if (this.#storedBytes === 0) return;
-    const provider = grown > 0 ? this.#storage?.provider : undefined;
-    const free = provider?.diskRoom?.free;
-    const beyond = free === undefined ? 0 : this.onDiskOf(provider!) - SHARE_OF_DISK * free;
-    this.#owedToDisk += Math.max(0, Math.min(grown, beyond));
+    const provider = this.#storage?.provider;
+    if (grown > 0 && provider?.diskRoom !== undefined) {
+      const beyond = this.onDiskOf(provider) - SHARE_OF_DISK * provider.diskRoom.free;
+      this.#owedToDisk += Math.max(0, Math.min(grown, beyond));
+    }
     if (this.left(true) >= 0 && this.#owedToDisk <= 0) return;
     const stored = this.#storedLoans;
     const most = this.#storedBytes - this.#owedToDisk;
@@ -182,7 +183,7 @@ export class RoomBudget {
     const beyond = this.#storage!.beyond(FULL_FROM) + nextWriteBytes;
     if (beyond <= 0) return;
     const { back = [], away = [] } = Object.groupBy(this.restored, whereabouts);
-    this.#free(beyond, away, (loan) => loan.cuttable(back), cutTo);
+    this.#free(beyond, away, (it) => it.cuttable(back), (it, to) => it.dropTo(to, "low_storage"));
   }
 
   /** Cuts those that hold most, until `bytes` become free. A message is free once all have dropped it. */
@@ -241,7 +242,6 @@ export class RoomBudget {
 }
 
 const borrowedBy = ({ borrowed }: Loan) => borrowed;
-const cutTo = (loan: Loan, excess: number) => loan.dropTo(excess, "low_storage");
 const whereabouts = (loan: Loan) => loan.reader.connected ? "back" : "away";
 
 export function largestOf(loans: Iterable<Loan>, held: (loan: Loan) => number): number {

@@ -259,7 +259,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
       this.#place(oldest, true);
   }
 
-  overflowed(cause: string): void {
+  overflowed(cause: SubscriberLossCause): void {
     if (this.#overflowing) return;
     this.#overflowing = true;
     const remedy = "more members, or an append channel for its topics";
