@@ -29,7 +29,7 @@ Deno.test("what is reported late is due in the order of storage all the same", (
   assert.equal(list.first?.offset, 1);
 });
 
-Deno.test("a list knows if another one holds its oldest messages", () => {
+Deno.test("a list knows if another one holds its oldest messages", async () => {
   const offset = fc.integer({ min: 1, max: 3_000 });
   const queue = fc.record({ end: offset, taken: offset, gaps: fc.array(offset, { maxLength: 2 }) });
   const made = ({ end, taken, gaps }) => {
@@ -37,7 +37,7 @@ Deno.test("a list knows if another one holds its oldest messages", () => {
     for (let n = taken >> 2; n > 0 && list.length > 0; n--) list.shift();
     return list;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(queue, queue, offset, (one, two, count) => {
       const [list, other] = [made(one), made(two)];
       const held = new Set(other.values().map(({ offset }) => offset));
