@@ -4,6 +4,7 @@ import {
   soundsLikeCounter,
   soundsLikeMeasurement,
 } from "../../src/operations/topics/measurements.ts";
+import type { ValueDescription } from "../../src/topics/descriptions.ts";
 import type { Cells } from "../open_table.ts";
 import type { Query } from "../state.ts";
 import type { TimeSpan } from "./picture.ts";
@@ -50,6 +51,8 @@ export interface Trace {
   readonly rows?: Query;
   /** The topic on which a Sparkplug sender has further rows. */
   readonly birthTopic?: string;
+  /** What `values` says about the trace. Its points and states have been converted by it. */
+  readonly description?: ValueDescription;
 }
 
 /** A device whose last reading is older than the range. */

@@ -16,6 +16,7 @@ import type { AlertsConfiguration } from "./resolve/alerts.ts";
 import type { BridgeConfiguration } from "./resolve/bridges.ts";
 import type { SecretValues } from "../platform/text/secret_values.ts";
 import type { NamedFiles } from "./named_files.ts";
+import type { ValueEntry } from "../topics/descriptions.ts";
 
 export type { Address, Place };
 
@@ -43,6 +44,8 @@ export interface Configuration extends Fields<"broker"> {
   readonly storageForTables?: string;
   /** Set if the page's file was missing when it was loaded, or was begun anew; see `markIn`. */
   readonly editsMark?: string;
+  /** Those of the main file come first. */
+  readonly values?: readonly ValueEntry[];
   readonly alerts?: AlertsConfiguration;
   readonly bridges: readonly BridgeConfiguration[];
   /**

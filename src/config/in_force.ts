@@ -39,7 +39,7 @@ const CHANNEL_RETENTION = [
   "dlq_retention_bytes",
 ];
 
-/** Takes only the routes and the rules. */
+/** Takes only the routes, the rules and the descriptions of values. */
 export function editsInForce(
   running: ConfigurationPair,
   now: ConfigurationPair,
@@ -55,6 +55,7 @@ export function editsInForce(
   next.emptyFile = now.settings.emptyFile;
   takeIngest(next, running.configuration, now, room);
   takeAlerts(next, now.settings);
+  next.lists.set("values", now.settings.list("values"));
   return next;
 }
 

@@ -74,6 +74,8 @@ Object.assign(BESIDE, {
 /** The sample of a kind that any check lets pass. */
 export function sample(key: Key): string {
   const { kind } = key;
+  if (key.path === "values.scale") return "1/60000";
+  if (key.path === "values.plausible") return "[-60, 60]";
   if (key.path === "ingest.routes.rollups.table") return "figures";
   if (key.path === "ingest.routes.rollups.values") return "[number]";
   switch (kind.of) {

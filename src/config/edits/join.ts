@@ -1,5 +1,5 @@
 /**
- * Adds the routes and rules of the edits file to the main file's document. Operators write that file
+ * Adds the routes, rules and values of the edits file to the main file's document. Operators write that file
  * through the page and root reads it too, so it is joined only after variables and includes have been
  * expanded, and can set no other key.
  */
@@ -16,7 +16,7 @@ export const LARGEST_EDITS_BYTES = 256 * 1024;
 
 const [LF, CR] = [0x0a, 0x0d];
 
-const ONLY = "this file holds only ingest.routes and alerts.rules";
+const ONLY = "this file holds only ingest.routes, alerts.rules and values";
 
 /** A missing file is empty. */
 export function readEdits(file: string, readFile: ReadFile): Uint8Array {
@@ -37,11 +37,15 @@ export function* joinEdits(root: MapNode, readFile: ReadFile, findings: Findings
   const place = { file, line: 0, column: 0 };
   const before = findings.all.length;
   const document = yield* editsDocument(place, readFile, findings);
-  const top = entriesOf(document, ["ingest", "alerts"], findings);
+  const top = entriesOf(document, ["ingest", "alerts", "values"], findings);
   const routes = entriesOf(top.get("ingest"), ["routes"], findings).get("routes");
   const rules = entriesOf(top.get("alerts"), ["rules"], findings).get("rules");
   if (routes !== undefined && routes.form !== "list") {
     findings.add(routes.place, "ingest.routes", "is no list; begin each route with a dash");
+  }
+  const values = top.get("values");
+  if (values !== undefined && values.form !== "list") {
+    findings.add(values.place, "values", "is no list; begin each entry with a dash");
   }
   if (rules !== undefined && rules.form !== "map") {
     findings.add(rules.place, "alerts.rules", "is no mapping; write a mapping of rule names");
@@ -50,6 +54,7 @@ export function* joinEdits(root: MapNode, readFile: ReadFile, findings: Findings
   if (routes?.form === "list" && routes.items.length > 0) {
     append(sectionAt(root, "ingest", place), "routes", routes);
   }
+  if (values?.form === "list" && values.items.length > 0) append(root, "values", values);
   // Subscriptions, channels and ACL rules for alerts must not depend on whether a rule is saved.
   const alerts = sectionAt(root, "alerts", place);
   if (rules !== undefined) append(alerts, "rules", rules);

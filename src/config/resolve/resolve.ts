@@ -12,6 +12,7 @@ import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
 import { resolveBridge } from "./bridges.ts";
 import { httpListenersOf, type ListenerBlock, listenersOf } from "../checks/listeners.ts";
 import { resolveTable } from "./table.ts";
+import { resolveValue } from "./values.ts";
 import { cleanPath } from "../checks/storage.ts";
 import type {
   AmqpConfiguration,
@@ -68,6 +69,7 @@ export function resolve(settings: Settings, file: string): Configuration {
       ? { ingest: undefined, ...storageForTables(settings) }
       : { ingest: resolveIngest(settings) },
     ...editsMarkOf(settings) !== undefined && { editsMark: editsMarkOf(settings) },
+    ...settings.list("values").length > 0 && { values: settings.list("values").map(resolveValue) },
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),

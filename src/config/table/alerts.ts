@@ -1,15 +1,11 @@
 /** The configuration keys of alerts, which watch the readings of tables and the broker itself. */
 import type { Key } from "./key.ts";
-import { filter, flag, number, optionalBlock, seconds, text } from "./kinds.ts";
+import { filter, flag, number, optionalBlock, seconds, shortText, text } from "./kinds.ts";
 
 const LONGEST_TITLE = 200;
 
 /** The page shows each listed device, and storage has a note of each. */
 export const MOST_LISTED_DEVICES = 100;
-
-function titleFault({ length }: string): string | undefined {
-  if (length > LONGEST_TITLE) return `is too long; write at most ${LONGEST_TITLE} characters`;
-}
 
 export const ALERT_KEYS = [
   { path: "alerts", kind: optionalBlock, doc: "Enables [alerts](alerts.md)." },
@@ -47,7 +43,7 @@ export const ALERT_KEYS = [
   },
   {
     path: "alerts.rules.*.title",
-    kind: { ...text, fault: titleFault },
+    kind: shortText(LONGEST_TITLE),
     doc: "What the rule's [messages](alerts.md#messages) begin with instead of its name, such as " +
       `\`Freezer too warm\`. It may have ${LONGEST_TITLE} characters.`,
   },

@@ -92,3 +92,9 @@ function bytes(text: string): number {
  * the key to all but those who wrote `false`.
  */
 export const OFF_BY_DEFAULT = { says: "`false`" } as const;
+
+export function shortText(longest: number) {
+  const fault = ({ length }: string) =>
+    length > longest ? `is too long; write at most ${longest} characters` : undefined;
+  return { ...text, fault };
+}

@@ -15,6 +15,7 @@ import { LIMIT_KEYS } from "./limits.ts";
 import { PRESENCE_KEYS } from "./presence.ts";
 import { PROCESS_KEYS } from "./process.ts";
 import { STORAGE_KEYS } from "./storage.ts";
+import { VALUE_KEYS } from "./values.ts";
 
 const ROWS = [
   ...PROCESS_KEYS,
@@ -28,6 +29,7 @@ const ROWS = [
   ...BRIDGE_KEYS,
   ...AMQP_KEYS,
   ...INGEST_KEYS,
+  ...VALUE_KEYS,
   ...ALERT_KEYS,
 ] as const;
 

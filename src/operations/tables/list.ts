@@ -1,6 +1,9 @@
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
+import { ruleColumn } from "../../config/resolve/alerts.ts";
+import { fieldsOf } from "../../config/resolve/fields.ts";
+import { descriptionsOf } from "../../config/resolve/values.ts";
 import { retentionsOf, type StatedRetention } from "../../config/retention.ts";
-import { routesIn, type Settings } from "../../config/settings.ts";
+import { routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
 
@@ -41,8 +44,35 @@ function tellsTopicsApart(table: IngestTable, filters: string[], by: readonly st
       );
 }
 
-/** `rows` counts the written rows since startup, and `misfits` the values that did not fit. */
-export function tableRows(ingest: Ingest | undefined, settings: Settings): object[] {
+/** Returns what the plots of a table show beside its rows: its values' descriptions, and its rules. */
+function forPlots(table: IngestTable, filters: readonly string[], settings: Settings) {
+  return {
+    values: descriptionsOf(settings).touching(filters),
+    rules: rulesIn(settings).filter((rule) => rule.text("table") === table.name).map((rule) => {
+      const { title, topic, devices, above, below, equals, notEquals, silentForMs } = fieldsOf(
+        rule,
+        "alerts.rules.*",
+      );
+      const [column, by] = [rule.text("value"), rule.text("by")]
+        .map((word) => word && ruleColumn(table, word)?.name);
+      return {
+        ...{ name: rule.name, title, topic, column, by, devices, above, below, equals },
+        not_equals: notEquals,
+        is_silence: silentForMs !== undefined,
+      };
+    }),
+  };
+}
+
+/**
+ * `rows` counts the written rows since startup, and `misfits` the values that did not fit.
+ * @param plotted the table that gets the fields for its plots
+ */
+export function tableRows(
+  ingest: Ingest | undefined,
+  settings: Settings,
+  plotted: string | null,
+): object[] {
   const routes = Map.groupBy(ingestRoutesOf(settings), ({ table }) => table);
   const retention = retentionFields(settings);
   return ingest?.store.tables.map((table, i) => {
@@ -75,6 +105,7 @@ export function tableRows(ingest: Ingest | undefined, settings: Settings): objec
         per_topic: tellsTopicsApart(table, filters, by),
         retention: retention("rollup", name),
       })),
+      ...table.name === plotted && forPlots(table, filters, settings),
     };
   }) ?? [];
 }

@@ -1,5 +1,6 @@
 /** The routes below `messages/`, which show the last message and the stored records of one topic. */
 import { Buffer } from "node:buffer";
+import { descriptionsOf } from "../../config/resolve/values.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
@@ -217,6 +218,7 @@ export class TopicRequest {
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
     const whole = last && last.payload.length === last.bytes ? last.payload : new Uint8Array();
     const numbers = numbersIn(whole);
+    const values = descriptionsOf(this.settings).covering(this.#topic);
     return this.#withPayload(last, (message) => ({
       topic: this.#topic,
       channel: channel?.name ?? null,
@@ -233,6 +235,7 @@ export class TopicRequest {
       quoted: [...valuesIn(whole)].filter(([name, value]) =>
         typeof value === "string" && numbers.has(name)
       ),
+      ...values.length > 0 && { values },
       first_to_plot: firstToPlot(numbers, last?.atMs ?? this.#now) ?? null,
       took_ms: this.#since(began),
     }));

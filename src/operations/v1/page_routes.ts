@@ -96,7 +96,7 @@ export function pageAnswers(
         query,
         { texts: ["table"], figures: ["rows", "misfits"], order: ["table"] },
         clock,
-        () => tableRows(ingest?.(), settings()),
+        () => tableRows(ingest?.(), settings(), query.get("_plotted")),
       ),
     "sessions/client": ({ request: { query }, caller }) =>
       jsonResponse(

@@ -1,0 +1,44 @@
+// Finds the alert rules that watch what a plot shows.
+import { describedTopic, type ValueEntry } from "../../src/topics/descriptions.ts";
+import { intersects } from "../../src/topics/filter.ts";
+import type { TableRow } from "../open_table.ts";
+import { type Feed, feed, withQuery } from "../state.ts";
+import type { PlotSource } from "./plot.ts";
+
+/** A rule of the configuration or of the page's file. Its limits are raw. */
+export interface Watcher {
+  readonly name: string;
+  readonly title?: string;
+  readonly topic?: string;
+  /** The column that it watches. A rule on silence may have none. */
+  readonly column?: string;
+  readonly by?: string;
+  readonly devices?: readonly string[];
+  readonly above?: number;
+  readonly below?: number;
+  readonly equals?: string;
+  readonly not_equals?: string;
+  readonly is_silence: boolean;
+}
+
+export interface PlottedTable extends TableRow {
+  readonly values: readonly ValueEntry[];
+  readonly rules: readonly Watcher[];
+}
+
+/** Polls a table with its rules and descriptions. These can be many, and seldom change. */
+export function plottedTable(name: string): Feed<unknown> & { readonly table?: PlottedTable } {
+  const route = withQuery("ingest", { filter: name, _plotted: name, page_size: 500 });
+  const answer = feed<{ rows: PlottedTable[] }>(route, route, { everyMs: 15_000 });
+  return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
+}
+
+/** Returns the rules on the source's column, and those on the silence of its devices. */
+export function watchersOf({ table, topic = "#", field, is }: PlotSource): Watcher[] {
+  const rules = table === undefined ? [] : plottedTable(table).table?.rules ?? [];
+  return rules.filter((rule) =>
+    (rule.column ?? field) === field &&
+    (rule.topic === undefined || intersects(describedTopic(rule.topic), describedTopic(topic))) &&
+    (is === undefined || rule.devices?.includes(is) !== false)
+  );
+}

@@ -1,0 +1,172 @@
+/** Finds what the list `values` says about a value, and converts it. The page uses this file too. */
+import { compareExactness, covers, intersects, matches } from "./filter.ts";
+
+export const DESCRIBED_KINDS = [
+  "measurement",
+  "counter",
+  "resetting_counter",
+  "total_counter",
+  "sum",
+  "state",
+] as const;
+
+export interface ValueDescription {
+  readonly name?: string;
+  readonly unit?: string;
+  readonly scale?: number;
+  readonly offset?: number;
+  readonly kind?: typeof DESCRIBED_KINDS[number];
+  readonly labels?: readonly (readonly [raw: string, label: string])[];
+  /** The lowest and the highest raw value that counts. `null` is an open end. */
+  readonly plausible?: readonly [lowest: number | null, highest: number | null];
+}
+
+type FieldPath = readonly (string | number)[];
+
+export interface ValueEntry extends ValueDescription {
+  readonly topic: string;
+  /** The place in a row's document. */
+  readonly path: FieldPath;
+  readonly by?: string;
+}
+
+/** A table keeps a payload that is no JSON object below this key. */
+export const BARE_FIELD = "payload";
+
+/** Returns the name that a path has on the page, such as `meters[0].power`. */
+export function fieldName(path: FieldPath): string {
+  return path.map((step, i) => typeof step === "number" ? `[${step}]` : i ? `.${step}` : step)
+    .join("");
+}
+
+/** Gives the births of a Sparkplug node or device the topic of its data. */
+export function describedTopic(topicOrFilter: string): string {
+  return topicOrFilter.replace(/^((?:spBv1\.0|\+)\/[^/]*\/[ND])BIRTH\//, "$1DATA/");
+}
+
+const hasWildcard = (filter: string) => /[+#]/.test(filter);
+
+export class Descriptions {
+  readonly #ofTopics: ReadonlyMap<string, readonly ValueEntry[]>;
+  readonly #ofFilters: readonly (readonly [filter: string, entries: readonly ValueEntry[]])[];
+
+  /** @param entries of two equally specific ones, the earlier wins */
+  constructor(entries: readonly ValueEntry[] = []) {
+    const isWide = ({ by }: ValueEntry) => Number(by === undefined);
+    const groups = [...Map.groupBy(
+      entries.toSorted((a, b) => isWide(a) - isWide(b)),
+      ({ topic }) => describedTopic(topic),
+    )];
+    this.#ofTopics = new Map(groups.filter(([topic]) => !hasWildcard(topic)));
+    this.#ofFilters = groups.filter(([topic]) => hasWildcard(topic))
+      .sort(([a], [b]) => compareExactness(a, b));
+  }
+
+  /** Returns the entries for all fields of a topic, with the most specific first. */
+  covering(topic: string): ValueEntry[] {
+    const own = describedTopic(topic);
+    return [
+      ...this.#ofTopics.get(own) ?? [],
+      ...this.#ofFilters.flatMap(([filter, entries]) => matches(filter, own) ? entries : []),
+    ];
+  }
+
+  /** Is like `covering`, for the entries that share a topic with one of the filters. */
+  touching(filters: readonly string[]): ValueEntry[] {
+    const own = filters.map(describedTopic);
+    return [...this.#ofTopics, ...this.#ofFilters].flatMap(([filter, entries]) =>
+      own.some((each) => intersects(filter, each)) ? entries : []
+    );
+  }
+
+  /**
+   * Returns the entries for one value, with the most specific first. That one describes it, and the
+   * first that has `plausible` gives its range.
+   * @param field as `fieldName` writes it
+   * @param by the texts that tell the value's device or tag from the others of its topic
+   */
+  of(topic: string, field: string, by: readonly string[] = []): ValueEntry[] {
+    return this.covering(topic).filter((entry) =>
+      (entry.by === undefined || by.includes(entry.by)) && fieldName(entry.path) === field
+    );
+  }
+
+  /**
+   * Returns the descriptions that the values of a filter can have. `{}` stands for those without one.
+   * @param by as for `of`, or undefined for any device or tag
+   */
+  within(filter: string, field: string, by?: readonly string[]): ValueDescription[] {
+    const own = describedTopic(filter);
+    const entries = (hasWildcard(own) ? this.touching([own]) : this.covering(own)).filter((entry) =>
+      (entry.by === undefined || by?.includes(entry.by) !== false) &&
+      fieldName(entry.path) === field
+    );
+    const last = entries.findIndex((entry) =>
+      (entry.by === undefined || by !== undefined) && covers(describedTopic(entry.topic), own)
+    );
+    return last < 0 ? [...entries, {}] : entries.slice(0, last + 1);
+  }
+}
+
+/** Returns what is true of all. Numbers with differing scales stay raw, and so have no unit. */
+export function sharedBy([first = {}, ...rest]: readonly ValueDescription[]): ValueDescription {
+  const isShared = (key: keyof ValueDescription) =>
+    rest.every((each) => JSON.stringify(each[key]) === JSON.stringify(first[key]));
+  const ofNumbers = isShared("scale") && isShared("offset")
+    ? ["scale", "offset", "unit"] as const
+    : [];
+  const keys = ["name", "kind", "labels", ...ofNumbers] as const;
+  return Object.fromEntries(keys.filter(isShared).map((key) => [key, first[key]]));
+}
+
+/** Takes the noise of binary arithmetic from a result whose terms had up to the size `size`. */
+function rounded(result: number, size: number): number {
+  const places = 11 - Math.floor(Math.log10(size));
+  return places >= 0 && places <= 100 ? Number(result.toFixed(places)) + 0 : result;
+}
+
+/** @param readings how many readings `raw` adds up. A difference of two has 0. */
+export function shownNumber(
+  { scale = 1, offset = 0 }: ValueDescription = {},
+  raw: number,
+  readings = 1,
+): number {
+  if (scale === 1 && offset === 0) return raw;
+  const [scaled, added] = [raw * scale, readings * offset];
+  return rounded(scaled + added, Math.max(Math.abs(scaled), Math.abs(added)));
+}
+
+/** Unrounded, a limit could fall just below its integer, and `above` would fire at the limit itself. */
+export function rawNumber({ scale = 1, offset = 0 }: ValueDescription = {}, shown: number): number {
+  if (scale === 1 && offset === 0) return shown;
+  return rounded((shown - offset) / scale, Math.max(Math.abs(shown), Math.abs(offset)) / scale);
+}
+
+/** A column of numbers has `true` as 1, and `1.0` as 1. */
+function stateKey(text: string): string | number {
+  if (text === "true" || text === "false") return Number(text === "true");
+  return /^-?\d{1,15}(\.\d+)?$/.test(text) ? Number(text) : text;
+}
+
+export function labelOf(
+  { labels = [] }: ValueDescription = {},
+  raw: string | number | boolean,
+): string | undefined {
+  const text = String(raw);
+  const found = labels.find(([each]) => each === text) ??
+    labels.find(([each]) => stateKey(each) === stateKey(text));
+  return found?.[1];
+}
+
+export function withUnit(text: string, unit = ""): string {
+  return unit ? `${text} ${unit}` : text;
+}
+
+/** Reads a number or a fraction such as `1/60000`. Returns undefined unless it is positive. */
+export function scaleIn(text: string): number | undefined {
+  const parts = text.split("/").map((part) =>
+    /^\s*(\d+\.?\d*|\.\d+)(e[-+]?\d+)?\s*$/i.test(part) ? Number(part) : NaN
+  );
+  const scale = parts[0] / (parts[1] ?? 1);
+  return parts.length <= 2 && scale > 0 && scale < Infinity ? scale : undefined;
+}
