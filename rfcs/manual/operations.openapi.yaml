@@ -169,6 +169,28 @@ paths:
                         table: {type: string}
                         value_column: {type: string}
                         by_column: {type: string}
+                        muted_until: {type: string, description: "Only a muted alert has this, holds and text_now."}
+                        holds: {type: boolean, description: Whether the condition holds by the readings.}
+                        text_now: {type: string, description: What the readings say.}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/alerts/history:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the alerts that have ended, the newest end first.
+      description: >-
+        It keeps to the operator's scopes as the firing alerts do. A row has their rule, title, topic, by, table, value_column,
+        by_column, text and since. It also has until, and ended, which is resolved, dismissed or removed.
+      parameters:
+        - {name: rule, in: query, schema: {type: string}}
+        - {name: table, in: query, schema: {type: string}}
+        - {name: topic, in: query, description: "An exact topic, and no filter.", schema: {type: string}}
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/alerts/status:
@@ -290,6 +312,7 @@ paths:
                       properties:
                         rule: {type: string}
                         firing: {type: number}
+                        muted: {type: number}
                         first: {type: object}
                   counters: {type: object}
                   gauges: {type: object}
@@ -1538,6 +1561,33 @@ paths:
           application/json: {schema: {type: object, required: [topic], properties: {topic: {type: string}, by: {type: string}}}}
       responses:
         "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/mute-alert:
+    post:
+      tags: [actions]
+      summary: Publish nothing of firing alerts for a while.
+      description: >-
+        Without `topic` and `by`, it mutes all that fire of the rule. `for` is a duration of up to 30d, and 0s ends a mute. The
+        status is 404 if no such alert fires that the operator may see. The broker's own alerts need the rights of saving.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [rule, for]
+              properties: {rule: {type: string}, for: {type: string}, topic: {type: string}, by: {type: string}}
+      responses:
+        "200":
+          description: How many alerts were muted, or were no longer with 0s.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [done, muted, until]
+                properties: {done: {type: number}, muted: {type: number}, until: {type: string}}
         "202": {$ref: "#/components/responses/Done"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
@@ -2824,6 +2874,7 @@ components:
                     name: {type: string}
                     devices: {type: [integer, "null"], description: It is null until the rule has read its table.}
                     firing: {type: integer}
+                    muted: {type: integer, description: It is missing if none of them is muted.}
                     last_reading: {type: [string, "null"]}
                     listed:
                       type: array

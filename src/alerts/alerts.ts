@@ -14,20 +14,21 @@ import { memory } from "../platform/memory/account.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { ALERTS } from "../topics/filter.ts";
-import { tableOfSubject } from "./conditions.ts";
-import { deviceBytes, type DeviceNote, type WatchedDevice } from "./device.ts";
+import { deviceBytes, type DeviceNote, stateOf, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
+import { AlertHistory } from "./history.ts";
 import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
 import { LinkOutages } from "./link_outages.ts";
 import { LossNotes } from "./loss_notes.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
+import type { DeviceName } from "./readings.ts";
 import { removeResolved, removeTest, retainAgain, retainedFiring } from "./retained.ts";
 import { CHECKPOINT_MS, RunningTime } from "./running_time.ts";
 import { Senders } from "./senders.ts";
 import { ALERTS_HOLDER } from "./table_rule.ts";
 import { TableRules } from "./table_rules.ts";
 import { TEST_LASTS_MS, testAlert } from "./test_alert.ts";
-import { RuleWatch, type WatchDependencies } from "./watch.ts";
+import { type MutedAlert, RuleWatch, type WatchDependencies } from "./watch.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
 
 const TICK_MS = 1_000;
@@ -65,7 +66,7 @@ export interface BrokerFinding {
 }
 
 /** A firing alert, with what an operator needs to find its plot. */
-export interface FiringAlert extends AlertMessage {
+export interface FiringAlert extends AlertMessage, Partial<MutedAlert> {
   /** Undefined for a problem of the broker. */
   readonly table?: string;
   readonly value_column?: string;
@@ -76,6 +77,7 @@ export interface FiringAlert extends AlertMessage {
 export class Alerts {
   readonly tables: TableRules;
   readonly time: RunningTime;
+  readonly history: AlertHistory;
   readonly #deps: WatchDependencies;
   readonly #hearing: Hearing;
   readonly #lossNotes: LossNotes;
@@ -110,7 +112,8 @@ export class Alerts {
     this.#hasTimeNote = notes.time !== undefined;
     const stalledMs = (clientId: string) =>
       context.counters.waitingClients.stalledMs(clientId, clock.monotonic());
-    const deps = { journal, time: this.time, log, brokerId, stalledMs };
+    const history = this.history = new AlertHistory(journal);
+    const deps = { journal, history, time: this.time, log, brokerId, stalledMs };
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
@@ -146,10 +149,11 @@ export class Alerts {
       databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
     const alerts = new Alerts(core, journal, provider, ingest, notes, configuration.brokerId);
     await alerts.#lossNotes.load(provider);
+    await alerts.history.load(provider);
     memory.add({
       name: ALERTS_HOLDER,
       measure: (report) => {
-        let bytes = 0;
+        let { bytes } = alerts.history;
         for (const { devices } of alerts.watches) {
           for (const device of devices.values()) bytes += deviceBytes(device);
         }
@@ -192,6 +196,7 @@ export class Alerts {
         repeatIntervalMs,
         outageGraceMs,
         sentence,
+        unnamedText: (device: WatchedDevice) => this.#unnamedText(device),
       };
       this.#own ??= new RuleWatch(BROKER_RULE, terms, this.#deps);
       this.#own.configure(terms);
@@ -224,9 +229,17 @@ export class Alerts {
 
   /** Deletes a state that no rule in force has, and resolves it if it was announced. */
   #end(state: DeviceNote | AlertMessage, announced: AlertMessage | undefined, why: string): void {
-    const terms = { subjects: [], title: announced?.title, sentence: () => "" };
+    const isNote = "subject" in state;
+    const terms = {
+      subjects: [isNote ? state.subject : ""],
+      title: announced?.title,
+      sentence: () => "",
+      unnamedText: (device: WatchedDevice) =>
+        state.rule === BROKER_RULE ? this.#unnamedText(device) : undefined,
+    };
     const watch = new RuleWatch(state.rule, terms, this.#deps);
-    watch.end(Object.assign(watch.add(state), { announced }), why);
+    // A message alone does not tell who may see its alert, which so gets no entry in the history.
+    watch.end(Object.assign(watch.add(state), isNote ? stateOf(state) : { announced }), why);
   }
 
   /** Begins to count time and to publish. Call it once the sessions are restored. */
@@ -311,29 +324,33 @@ export class Alerts {
 
   /** @param namesClients false if the broker's own alerts must name no topic and no client id */
   firing(namesClients = true): FiringAlert[] {
-    const ofTables = [...this.tables.all].flatMap(({ rule: { table, value, by }, watch }) =>
-      watch.firing().map((alert) => (
-        { ...alert, table, value_column: value?.name, by_column: by?.name }
-      ))
-    );
-    const suspended = this.tables.suspended.watches.flatMap((watch) =>
-      watch.firing().map((alert) => ({ ...alert, table: tableOfSubject(watch.terms.subjects[0]) }))
-    );
-    const own = this.#own?.firing() ?? [];
-    return [
-      ...namesClients ? own : own.map((alert) => this.#withoutNames(alert)),
-      ...ofTables,
-      ...suspended,
-    ];
+    return this.watches.flatMap((watch) => {
+      const { columns } = watch;
+      return watch.firing().map((message) => {
+        const alert = { ...message, ...columns, ...watch.muteOf(message) };
+        return namesClients || watch !== this.#own ? alert : this.#withoutNames(alert);
+      });
+    });
+  }
+
+  #withoutNames(alert: FiringAlert): FiringAlert {
+    const { topic, holds } = alert;
+    if (topic === "") return alert;
+    const value = this.#unnamedProblem(topic);
+    const text_now = holds === undefined
+      ? undefined
+      : `${ownSentence(this.#deps.brokerId, value, holds)}.`;
+    return { ...alert, value, text: this.#unnamedText(alert)!, text_now };
+  }
+
+  #unnamedText({ topic }: DeviceName): string | undefined {
+    const says = ownSentence(this.#deps.brokerId, this.#unnamedProblem(topic), true);
+    return topic === "" ? undefined : `Alert ${BROKER_RULE}: ${says}.`;
   }
 
   /** An alert from before a restart has only its naming text, until its problem is found again. */
-  #withoutNames(alert: AlertMessage): AlertMessage {
-    const { rule, topic } = alert;
-    if (topic === "") return alert;
-    const value = this.#unnamed.get(topic) ?? `the problem ${topic}`;
-    const text = `Alert ${rule}: ${ownSentence(this.#deps.brokerId, value, true)}.`;
-    return { ...alert, value, text };
+  #unnamedProblem(topic: string): string {
+    return this.#unnamed.get(topic) ?? `the problem ${topic}`;
   }
 
   /**

@@ -5,6 +5,7 @@ import { numberMeant } from "../config/values/reading.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { withFewDecimals } from "../platform/text/digits.ts";
 import { quoted, visible } from "../platform/text/visible.ts";
+import { jsonIn } from "../storage/notes/kind.ts";
 import { numberOf } from "../storage/tables/column_values.ts";
 
 export type ReadingValue = string | number | boolean;
@@ -115,8 +116,14 @@ export function subjectsOf({ table, by, value, written, condition }: AlertRule):
   return [...new Set(namings.map((names) => JSON.stringify([table, ...names, isSilence])))];
 }
 
-export function tableOfSubject(subject: string): string {
-  return subject.split('"')[1] ?? "";
+/** Returns the names in a rule's first subject. The broker's own alerts have none. */
+export function columnsOfSubject(
+  subject: string,
+): { table?: string; by_column?: string; value_column?: string } {
+  if (subject === "") return {};
+  // A damaged subject must not pass for that of the broker, whose alerts need other rights.
+  const [table = "?", by, value] = Object.values(jsonIn(new TextEncoder().encode(subject)) ?? []);
+  return { table, by_column: by ?? undefined, value_column: value ?? undefined };
 }
 
 /** Returns a text, which is stored, that changes if the last readings must be judged again. */

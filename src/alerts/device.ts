@@ -7,6 +7,16 @@ import type { DeviceName } from "./readings.ts";
 import type { DeviceClock } from "./reset_clock.ts";
 import type { SenderState } from "./ranking.ts";
 
+export interface AlertMute {
+  /** In Unix milliseconds. */
+  readonly until: number;
+  /** The running time at which it began. */
+  readonly from: number;
+  readonly forMs: number;
+  /** True if it was asked for all alerts of the rule, which then share one message at its end. */
+  readonly ofRule: boolean;
+}
+
 interface DeviceState extends DeviceName, DeviceClock {
   /** The value and the times of the current reading, and the `origin` of its message. */
   value?: ReadingValue;
@@ -38,6 +48,8 @@ interface DeviceState extends DeviceName, DeviceClock {
   since: number;
   /** The message that has announced the alert, until the one that resolves it. */
   announced?: AlertMessage;
+  /** While it is set, `announced` stays as it is, and `active` goes on following the readings. */
+  mute?: AlertMute;
 }
 
 /** The running times from which a device's periods count. */
@@ -59,11 +71,20 @@ export interface DeviceNote extends DeviceState {
   readonly aliases?: readonly string[];
   /** A period that is missing counts from the start. */
   readonly periods?: Partial<DevicePeriods>;
+  /** Missing if it is the announced text, and null if there is none. */
+  readonly firedText?: string | null;
+  /**
+   * The `time` of `announced`, beside `mute` and `firedText`. Releases up to 0.8.0 carry these three along
+   * while the alert changes, so the other two count only if this one still fits.
+   */
+  readonly lastTold?: string;
 }
 
 export interface WatchedDevice extends DeviceState, DevicePeriods {
   /** True once the device has reported to this watch. */
   heard: boolean;
+  /** The text for the history, from when the alert fires until it gets its entry there. */
+  firedText?: string;
   birth?: SenderState["birth"];
   dataValue?: SenderState["dataValue"];
   /** True once a Will, a birth or what followed a death has counted in this run. */
@@ -84,8 +105,8 @@ export interface WatchedDevice extends DeviceState, DevicePeriods {
   stored: "current" | "outdated" | "open";
 }
 
-export function isWell({ holds, active, dismissed, announced }: DeviceState): boolean {
-  return !holds && !active && !dismissed && announced === undefined;
+export function isWell({ holds, active, dismissed, announced, mute }: DeviceState): boolean {
+  return !holds && !active && !dismissed && announced === undefined && mute === undefined;
 }
 
 /** Returns true if a start could not tell from the device's last rows which of them have counted. */
@@ -101,10 +122,25 @@ export function noteOf(
   const { order: _order, inDoubt: _inDoubt, resent: _resent, clientId: _id, ...counted } = device;
   const { birth: _birth, dataValue: _dataValue, isRanked: _isRanked, heard: _heard, ...kept } =
     counted;
-  const { flaps: _flaps, forMs: _forMs, stored, ...rest } = kept;
+  const { flaps: _flaps, forMs: _forMs, stored, firedText, ...rest } = kept;
   const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
-  return { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };
+  const note = { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };
+  const { announced, mute } = state;
+  if (mute === undefined && firedText === announced?.text) return note;
+  return { ...note, firedText: firedText ?? null, lastTold: announced?.time };
+}
+
+/** Returns what a device takes over from its note, besides the periods. */
+export function stateOf(note: DeviceNote): DeviceState & Pick<WatchedDevice, "firedText"> {
+  const { rule: _rule, subject: _subject, aliases: _aliases, periods: _periods, ...rest } = note;
+  const { firedText, lastTold, ...state } = rest;
+  const { announced, active, topic } = state;
+  if (firedText !== undefined && lastTold === announced?.time) {
+    return { ...state, firedText: firedText ?? undefined };
+  }
+  const fires = active || topic === "";
+  return { ...state, mute: undefined, firedText: fires ? announced?.text : undefined };
 }
 
 export function deviceBytes({ topic, by = "" }: DeviceName): number {

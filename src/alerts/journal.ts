@@ -5,7 +5,7 @@ import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
 import { errorText } from "../platform/log/log.ts";
-import { isAtBound, type LatestStore, type Provider } from "../storage/contract.ts";
+import { failureOfWrite, isAtBound, type LatestStore, type Provider } from "../storage/contract.ts";
 import { type MessageRecordRow, retainedText, storeRows } from "../storage/notes/rows.ts";
 import type { NoteOf } from "../storage/notes/kind.ts";
 import { NoteStore, type WrittenNote } from "../storage/notes/store.ts";
@@ -19,6 +19,7 @@ import {
 import { NO_PROPERTIES } from "../storage/record.ts";
 import { type NotedChange, storeInReserve } from "./reserve_notes.ts";
 import type { TimeNote } from "./running_time.ts";
+import { SideNotes } from "./side_notes.ts";
 import { ALERTS } from "../topics/filter.ts";
 import { type DeviceNote, isWell } from "./device.ts";
 import { type AlertMessage, alertPayloadOf, alertTopicOf } from "./messages.ts";
@@ -90,7 +91,9 @@ export class AlertJournal {
   readonly #forReserve = new Set<string>();
   /** The keys whose last write went to the reserve. */
   readonly #inReserve = new Set<string>();
+  readonly #sideNotes = new SideNotes();
   #isAtBound = false;
+  #reserveRefusals = 0;
   #reserveWrite: Promise<void> | undefined;
   readonly #writes = new Set<Promise<void>>();
   /** What bridges are sending from memory. */
@@ -161,6 +164,7 @@ export class AlertJournal {
   note(key: string, content: AlertNote | undefined, message?: AlertMessage): void {
     this.#due.add(key);
     this.#newest.set(key, { content });
+    this.#sideNotes.cancel(key);
     if (key.startsWith(OF_DEVICE)) {
       const isRoutine = !message && content !== undefined && isWell(content as DeviceNote);
       if (!isRoutine || this.#inReserve.has(key)) this.#forReserve.add(key);
@@ -168,6 +172,13 @@ export class AlertJournal {
     if (message === undefined) return;
     const change = this.#queue(this.#lastNumber + 1, message);
     this.#unnoted.set(key, [...this.#unnoted.get(key) ?? [], change]);
+  }
+
+  /** Schedules a note for the transaction of the note `owner`. Full storage may lose it. */
+  noteBeside(owner: string, key: string, content: object): void {
+    this.#due.delete(key);
+    this.#newest.delete(key);
+    this.#sideNotes.add(owner, key, content);
   }
 
   #queue(number: number, message: AlertMessage): AlertChange {
@@ -198,12 +209,25 @@ export class AlertJournal {
   /** Flushes, and resolves to false if storage has refused the notes for now. */
   async stored(): Promise<boolean> {
     this.flush();
+    const isFirstTry = !this.failing;
     await Promise.all(this.#writes);
+    // A write that had no room for its side notes is repeated without them.
+    if (isFirstTry) await Promise.all(this.#writes);
     return !this.failing;
+  }
+
+  /** Like `stored`, but it is enough if the reserve has the states of the devices. */
+  async statesStored(): Promise<boolean> {
+    const refusals = this.#reserveRefusals;
+    if (await this.stored()) return true;
+    this.#writeInReserve();
+    while (this.#reserveWrite !== undefined) await this.#reserveWrite;
+    return this.#isAtBound && this.#forReserve.size === 0 && this.#reserveRefusals === refusals;
   }
 
   /** Tries again what has failed. Call it every second. */
   retry(): void {
+    if (this.#writes.size === 0 && this.#due.size === 0) this.#writeRefusedSideNotes();
     if (this.provider.failing) this.note(PROBE, this.context.clock.monotonic());
     if (this.#writes.size === 0 && this.#due.size > 0) this.#write();
     this.#idleTicks = this.waiting === 0 ? 0 : this.#idleTicks + 1;
@@ -237,9 +261,13 @@ export class AlertJournal {
       [key, this.#newest.get(key)!] as const
     );
     const changes = due.map(([key]) => this.#unnoted.get(key) ?? []);
+    const offered = this.#sideNotes.takeFor(due.map(([key]) => key));
+    const beside = this.failing ? [] : offered;
+    if (this.failing) this.#sideNotes.refuse(offered);
     const rows = [
       ...due.map(([key, { content }]) => this.#row(key, content)),
       ...changes.flat().map(({ key, message }) => this.#row(key, message)),
+      ...beside.map(({ key, content }) => this.#row(key, content)),
     ];
     for (const [key] of due) {
       this.#due.delete(key);
@@ -253,6 +281,7 @@ export class AlertJournal {
         this.#forReserve.delete(key);
         this.#inReserve.delete(key);
       }
+      this.#sideNotes.finish(beside);
       this.failing = this.#isAtBound = false;
       this.flush();
     }, (error) => {
@@ -261,6 +290,9 @@ export class AlertJournal {
         if (!this.#newest.has(key)) this.#newest.set(key, note);
         this.#unnoted.set(key, [...changes[i], ...this.#unnoted.get(key) ?? []]);
       }
+      this.#sideNotes.refuse(beside);
+      // There may be room without them.
+      if (beside.length > 0 && isAtBound(error) && !this.failing) return this.flush();
       this.failing = true;
       this.#isAtBound = isAtBound(error);
       this.#warn(errorText(error));
@@ -268,6 +300,27 @@ export class AlertJournal {
       this.#writes.delete(write);
       this.#writeInReserve();
       this.#publish();
+    });
+    this.#writes.add(write);
+  }
+
+  #writeRefusedSideNotes(): void {
+    const notes = this.#sideNotes.takeRefused();
+    if (notes.length === 0) return;
+    const rows = notes.map(({ key, content }) => this.#row(key, content));
+    const write = failureOfWrite(storeRows(this.provider, rows)).then((failure) => {
+      this.#writes.delete(write);
+      const newest = this.#sideNotes.finish(notes);
+      if (failure !== undefined) {
+        this.context.log.warn("storage has refused ended alerts; a restart forgets them", {
+          alerts: notes.length,
+          reason: errorText(failure),
+        });
+        // What they were to replace must not come back.
+        for (const { key } of newest) this.note(key, undefined);
+      }
+      this.flush();
+      this.#writeInReserve();
     });
     this.#writes.add(write);
   }
@@ -283,7 +336,8 @@ export class AlertJournal {
       const state = this.#row(key, this.#newest.get(key)!.content);
       const changes = this.#changes.get(key.slice(OF_DEVICE.length)) ?? [];
       return storeInReserve(this.provider, state, changes, (...note) => this.#row(...note));
-    })).then(() => {
+    })).then((stored) => {
+      if (stored.includes(false)) this.#reserveRefusals++;
       this.#reserveWrite = undefined;
       this.#writeInReserve();
     });

@@ -5,11 +5,6 @@ import type { DeviceName } from "./readings.ts";
 import type { RuleWatch } from "./watch.ts";
 import { watchedTopic } from "./watched_topic.ts";
 
-/** A rule without a list watches every device. */
-export function watchesDevice({ devices }: AlertRule, by: string | undefined): boolean {
-  return devices === undefined || by === undefined || devices.includes(by);
-}
-
 /**
  * Lets a rule on silence count for each listed device that it has never heard, so that one that is dead
  * or mistyped raises its alert too. Its topic is a guess.

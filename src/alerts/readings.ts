@@ -15,8 +15,7 @@ import { RowValues, valueAt } from "../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import type { Document } from "../storage/tables/document.ts";
 import { comparable, meets, type ReadingValue } from "./conditions.ts";
-import { watchesDevice } from "./listed_devices.ts";
-import { type WatchedTopic, watchedTopic } from "./watched_topic.ts";
+import { type WatchedTopic, watchedTopic, watchesDevice } from "./watched_topic.ts";
 
 export interface DeviceName {
   readonly topic: string;

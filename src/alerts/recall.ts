@@ -2,14 +2,13 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { meets } from "./conditions.ts";
 import type { WatchedDevice } from "./device.ts";
-import { watchesDevice } from "./listed_devices.ts";
 import { afterStart, isOlder, type ReadingOrder } from "./order.ts";
 import { looksStored, replayed, type ReplayedRows } from "./replay.ts";
 import { advanceClock, isUnset } from "./reset_clock.ts";
 import type { RunningTime } from "./running_time.ts";
 import type { StoredReading } from "./stored_rows.ts";
 import type { RuleWatch } from "./watch.ts";
-import { watchedTopic } from "./watched_topic.ts";
+import { watchedTopic, watchesDevice } from "./watched_topic.ts";
 
 interface RecallingRule {
   readonly rule: AlertRule;

@@ -22,13 +22,14 @@ export interface NotedChange {
  * still holds all changes, and writes them as usual once there is room.
  * @param changes those that have yet to be published, oldest first
  * @param rowOf makes the row of a note, which deletes it if it has no content
+ * @returns false if the reserve is used up too
  */
 export async function storeInReserve(
   provider: Provider,
   state: MessageRecordRow,
   changes: readonly NotedChange[],
   rowOf: (key: string, content: unknown) => MessageRecordRow,
-): Promise<void> {
+): Promise<boolean> {
   const added = changes.slice(-CHANGES_OF_AN_ALERT).filter(({ noted, hasRow }) =>
     !noted && !hasRow
   );
@@ -41,7 +42,8 @@ export async function storeInReserve(
     ...added.map(({ key, message }) => rowOf(key, message)),
   ].map((row) => ({ ...row, usesAlertsShare: true }));
   // The journal has already reported that alerts wait for their storage.
-  if (await failureOfWrite(storeRows(provider, rows))) return;
+  if (await failureOfWrite(storeRows(provider, rows))) return false;
   for (const change of replaced) change.hasRow = false;
   for (const change of added) change.hasRow = true;
+  return true;
 }

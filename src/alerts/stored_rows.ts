@@ -13,10 +13,9 @@ import {
 } from "../storage/contract/ingest.ts";
 import { crc32c } from "../storage/hashes/crc32c.ts";
 import { meets } from "./conditions.ts";
-import { watchesDevice } from "./listed_devices.ts";
 import { deviceKey, type DeviceReading, type RowFacts, WatchedRow } from "./readings.ts";
 import { looksStored } from "./replay.ts";
-import { watchedTopic } from "./watched_topic.ts";
+import { watchedTopic, watchesDevice } from "./watched_topic.ts";
 
 /**
  * A last reading is looked for among this many of a topic's newest rows, so that a value that a

@@ -18,7 +18,7 @@ export class SuspendedRules {
 
   keep(note: DeviceNote): void {
     const subjects = [note.subject, ...note.aliases ?? []];
-    const terms = { subjects, notesAll: true, sentence: () => "" };
+    const terms = { subjects, notesAll: true, sentence: () => "its rule is not in force" };
     const watch = this.#watches.getOrInsertComputed(
       note.rule,
       () => new RuleWatch(note.rule, terms, this.deps),

@@ -86,7 +86,7 @@ export class TableRule {
     const { time, byOrigin, hasSparkplug, repeatIntervalMs, devices } = this.rule;
     return this.judging || !this.matched || this.isSilence || time.source !== undefined ||
       byOrigin || hasSparkplug || devices !== undefined ||
-      Boolean(repeatIntervalMs) && this.watch.active > 0;
+      Boolean(repeatIntervalMs) && this.watch.active > 0 || this.watch.muted > 0;
   }
 
   take(row: WatchedRow, from: Provenance, isLateWill = false, clientId?: string): void {

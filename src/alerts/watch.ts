@@ -1,13 +1,14 @@
-import { writeDuration } from "../config/values/units.ts";
 import type { Log } from "../platform/log/log.ts";
-import type { ReadingValue } from "./conditions.ts";
+import { columnsOfSubject, type ReadingValue } from "./conditions.ts";
 import {
   type DeviceNote,
   isWell,
   knowsMoreThanRows,
   noteOf,
+  stateOf,
   type WatchedDevice,
 } from "./device.ts";
+import type { AlertHistory, EndedAlert } from "./history.ts";
 import type { AlertJournal } from "./journal.ts";
 import {
   type AlertMessage,
@@ -16,6 +17,8 @@ import {
   headingOf,
   roughDuration,
 } from "./messages.ts";
+import { Mutes } from "./mutes.ts";
+import { OthersAlert } from "./others.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
 import { SharedOutage } from "./shared_outage.ts";
@@ -26,19 +29,24 @@ const MOST_FIRING = 1_000;
 /** Repeats take only half of the journal, so that a long outage of storage leaves room for changes. */
 const MOST_WAITING_TO_REPEAT = 5_000;
 
-/** The count of further alerts is announced again after a pause, which doubles up to the longest. */
-const COUNT_PAUSE_MS = { first: 1_000, longest: 3_600_000 };
-
-/** An outage that further devices have joined is announced again after this pause. */
-const OUTAGE_PAUSE_MS = 300_000;
-
 /** The device that stands for the alerts without a message of their own. No topic is empty. */
 const OTHERS: DeviceName = { topic: "" };
 
 /** An alert flaps if it fires so many times, each within the pause after its last resolution. */
 const FLAPPING = { times: 5, pauseMs: 3_600_000 };
 
+const MUTE_ENDED = "The mute has ended";
+
+/** What a muted alert has besides its last message. */
+export interface MutedAlert {
+  readonly muted_until: string;
+  /** Whether the condition holds by the readings, and the sentence that says so. */
+  readonly holds: boolean;
+  readonly text_now: string;
+}
+
 export interface WatchDependencies {
+  readonly history?: Pick<AlertHistory, "add">;
   readonly journal: Pick<AlertJournal, "note" | "hasRoom" | "waiting">;
   readonly time: RunningTime;
   readonly log: Pick<Log, "info" | "warn">;
@@ -60,6 +68,8 @@ export interface WatchTerms {
   /** True if storage is to keep when each device was last heard, which outlasts its rows. */
   readonly notesAll?: boolean;
   sentence(device: WatchedDevice, firing: boolean): string;
+  /** Returns the alert's text for those who may see no topics and client ids, if that differs. */
+  unnamedText?(device: WatchedDevice): string | undefined;
 }
 
 /**
@@ -70,7 +80,8 @@ export interface WatchTerms {
  * ```
  *
  * An active alert is announced, unless the rule has too many, too many changes wait, or its device
- * has died together with many others.
+ * has died together with many others. A muted alert goes through the same states, and the history
+ * follows them, but nothing is announced.
  */
 export class RuleWatch {
   readonly devices = new Map<string, WatchedDevice>();
@@ -82,8 +93,9 @@ export class RuleWatch {
   /** The devices whose announcement, or whose resolution, has to wait. */
   readonly #waiting = new Set<WatchedDevice>();
   readonly #outage = new SharedOutage(this.devices);
-  #others: WatchedDevice;
-  #othersPause = { ms: 0, endsAt: 0 };
+  readonly #others: WatchedDevice;
+  readonly #othersAlert: OthersAlert;
+  readonly #mutes: Mutes;
   /** No period of a device runs out before this running time. */
   #dueAt = Infinity;
 
@@ -93,6 +105,8 @@ export class RuleWatch {
     private readonly deps: WatchDependencies,
   ) {
     this.#others = this.#made(OTHERS);
+    this.#othersAlert = new OthersAlert(this.#others, this.#outage);
+    this.#mutes = new Mutes(deps.time);
   }
 
   /** The number of active alerts, announced or not. */
@@ -100,8 +114,33 @@ export class RuleWatch {
     return this.#announced.size + this.#unannounced;
   }
 
+  get columns() {
+    return columnsOfSubject(this.terms.subjects[0]);
+  }
+
   get #unannounced(): number {
     return this.#waiting.values().reduce((sum, { active }) => sum + Number(active), 0);
+  }
+
+  /** How many of the `active` alerts are muted. */
+  get muted(): number {
+    return this.#mutes.devices.values().reduce((sum, device) => {
+      const isCounted = this.#announced.has(device) || device.active;
+      return sum + Number(isCounted && this.#mutes.endOf(device) !== undefined);
+    }, 0);
+  }
+
+  /** Returns undefined unless the alert is muted. */
+  muteOf(name: DeviceName): MutedAlert | undefined {
+    const device = name.topic === "" ? this.#others : this.find(name);
+    const end = device && this.#mutes.endOf(device);
+    if (device === undefined || end === undefined) return undefined;
+    const count = device === this.#others ? this.#unannounced : undefined;
+    const says = count === undefined
+      ? this.terms.sentence(device, device.holds)
+      : `${count} firing without a message of their own`;
+    const holds = device.holds || Boolean(count);
+    return { muted_until: new Date(end).toISOString(), holds, text_now: `${says}.` };
   }
 
   firing(): AlertMessage[] {
@@ -158,7 +197,9 @@ export class RuleWatch {
     };
   }
 
-  restore({ rule: _rule, subject, aliases: _aliases, periods, ...state }: DeviceNote): void {
+  restore(note: DeviceNote): void {
+    const { subject, periods } = note;
+    const state = stateOf(note);
     const device = Object.assign(state.topic === "" ? this.#others : this.add(state), state);
     if (periods === undefined) device.beganAt -= Math.max(0, this.deps.time.wall() - state.since);
     device.stored = "current";
@@ -171,6 +212,7 @@ export class RuleWatch {
     if (periods?.heardAt === undefined && state.receivedAt) {
       this.heardBefore(device, state.receivedAt);
     }
+    this.#mutes.restore(device);
     if (subject !== this.terms.subjects[0] || !this.#needsNote(device)) this.note(device);
     if (device === this.#others) return;
     this.#outage.restore(device);
@@ -237,10 +279,69 @@ export class RuleWatch {
   /** Fires a pending alert without its period, and announces a firing one whose value is new. */
   fireNow(device: WatchedDevice): void {
     const { announced, value = null } = device;
-    if (announced === undefined) this.#advance(device, this.deps.time.running(), 0);
-    else if (announced.value !== value && this.deps.journal.hasRoom) {
+    if (announced === undefined || !device.active) {
+      this.#advance(device, this.deps.time.running(), 0);
+    } else if (device.mute !== undefined) {
+      const { firedText } = device;
+      device.firedText = this.#textOf(true, this.terms.sentence(device, true));
+      if (device.firedText !== firedText) this.note(device);
+    } else if (announced.value !== value && this.deps.journal.hasRoom) {
+      device.firedText = undefined;
       this.#publish(device, true, value, this.terms.sentence(device, true));
     }
+  }
+
+  /**
+   * Mutes the firing alerts that have this topic and `by`, or all. Zero ends their mutes. The alert
+   * that counts others takes those along. Returns undefined if no such alert fires.
+   */
+  mute(
+    { topic, by }: Partial<DeviceName>,
+    forMs: number,
+  ): { count: number; until: number } | undefined {
+    const named = [this.#others, ...this.#announced].filter((device) =>
+      device.announced !== undefined && device.topic === (topic ?? device.topic) &&
+      device.by === (by ?? device.by)
+    );
+    if (named.length === 0) return undefined;
+    const counted = named[0] !== this.#others
+      ? []
+      : [...this.#waiting.union(this.#mutes.devices)].filter(({ announced }) => !announced);
+    const devices = [...counted, ...named].filter(({ mute }) => forMs > 0 || mute !== undefined);
+    const { until } = this.#mutes.begin(devices, forMs, topic === undefined && by === undefined);
+    for (const device of devices) this.note(device);
+    const count = devices.filter((device) => this.#announced.has(device) || device.active).length;
+    if (!this.paused) this.#endMutes();
+    return { count, until };
+  }
+
+  #endMutes(): void {
+    const over = this.#mutes.over();
+    if (over.length === 0 || !this.deps.journal.hasRoom) return;
+    const others = this.#others;
+    const now = this.deps.time.running();
+    const together = [];
+    for (const device of over) {
+      if (device === others) continue;
+      // It still fires for its receivers, so it is not resolved only to wait for its `for` again.
+      if (device.announced !== undefined) this.#advance(device, now, 0);
+      const { ofRule } = device.mute!;
+      this.#mutes.end(device);
+      if (!device.active || device.announced === undefined) this.#announce(device);
+      else if (ofRule) together.push(Object.assign(device, { announcedAt: now }));
+      else this.#remind(device, MUTE_ENDED);
+      this.note(device);
+    }
+    if (over.includes(others)) {
+      this.#mutes.end(others);
+      this.#tellOfOthers(true);
+      if (others.announced !== undefined) return;
+    }
+    // The last one speaks for all, so that a kill between two transactions does not repeat the count.
+    const last = together.pop();
+    if (last === undefined) return;
+    const count = together.length + 1;
+    this.#remind(last, count === 1 ? MUTE_ENDED : `${MUTE_ENDED}, and ${count} alerts still fire`);
   }
 
   /** Ends the periods that have run out. Call it every second. */
@@ -258,9 +359,9 @@ export class RuleWatch {
         else this.#dueAt = Math.min(this.#dueAt, now.running + leftMs);
       }
     }
+    this.#endMutes();
     for (const device of this.#waiting) this.#announce(device);
-    if (this.#announced.size < MOST_FIRING && this.#outage.hasActive) this.#announceOutage();
-    else this.#countOthers();
+    this.#tellOfOthers();
     if (this.terms.repeatIntervalMs) this.#repeat(this.terms.repeatIntervalMs);
   }
 
@@ -273,11 +374,14 @@ export class RuleWatch {
     for (const device of this.#announced) {
       if (this.deps.journal.waiting >= MOST_WAITING_TO_REPEAT) return;
       // A reminder that falls due while the value is well goes out if the value turns bad again.
-      if (!device.holds || now - device.announcedAt < intervalMs) continue;
-      const says = this.terms.sentence(device, true);
-      const lasted = roughDuration(now - device.beganAt);
-      this.#publish(device, true, device.value ?? null, `${says}. The alert has lasted ${lasted}`);
+      if (!device.holds || device.mute || now - device.announcedAt < intervalMs) continue;
+      this.#remind(device, `The alert has lasted ${roughDuration(now - device.beganAt)}`);
     }
+  }
+
+  #remind(device: WatchedDevice, why: string): void {
+    const says = this.terms.sentence(device, device.holds);
+    this.#publish(device, true, device.value ?? null, `${says}. ${why}`);
   }
 
   /** Ends the device's period if it had run out by the running time `at`. */
@@ -293,7 +397,10 @@ export class RuleWatch {
     }
     device.active = device.holds;
     if (device.active) this.#begin(device, now);
-    else this.#outage.leave(device);
+    else {
+      this.#outage.leave(device);
+      this.#record(device, "resolved");
+    }
     this.note(device);
     this.#announce(device);
   }
@@ -308,6 +415,34 @@ export class RuleWatch {
     device.flaps = now - device.announcedAt < FLAPPING.pauseMs ? device.flaps + 1 : 1;
     if (device.flaps >= FLAPPING.times) this.flappedAt = now;
     if (this.#isInGrace(device)) this.#outage.consider(device);
+    if (device.announced === undefined) return;
+    device.firedText = this.#textOf(true, this.terms.sentence(device, true));
+  }
+
+  /** Gives an alert that was announced its entry in the history. The caller must note the device. */
+  #record(device: WatchedDevice, ended: EndedAlert["ended"]): void {
+    const { topic, by, firedText: text, changedAtOrigin } = device;
+    if (text === undefined) return;
+    device.firedText = undefined;
+    const { name: rule, terms, deps: { time, history } } = this;
+    const wall = time.wall();
+    const hasClockFallen = device.since > wall;
+    const since = hasClockFallen ? wall - (time.running() - device.beganAt) : device.since;
+    // A backlog has ended the alert when the gateway got that reading, as its beginning counts too.
+    const byOrigin = ended === "resolved" && terms.silentForMs === undefined && changedAtOrigin;
+    const end = byOrigin ? Math.min(wall, byOrigin + (terms.keepFiringForMs ?? 0)) : wall;
+    history?.add({
+      rule,
+      title: terms.title,
+      topic,
+      by,
+      ...this.columns,
+      text,
+      unnamed: terms.unnamedText?.(device),
+      since: Math.round(since),
+      until: Math.round(Math.max(since, end)),
+      ended,
+    }, this.#keyOf(device));
   }
 
   #isInGrace({ beganAt }: WatchedDevice): boolean {
@@ -317,13 +452,16 @@ export class RuleWatch {
 
   #announce(device: WatchedDevice): void {
     const { active, value = null } = device;
-    if (active === (device.announced !== undefined)) {
+    if (active === (device.announced !== undefined) || device.mute && !active) {
       this.#waiting.delete(device);
       return;
     }
+    if (device.mute !== undefined) return void this.#waiting.add(device);
     // A device that is back stays in the outage while its `keep_firing_for` runs.
     if (device.inOutage && device.holds && !this.#isInGrace(device)) this.#outage.leave(device);
-    const isBeyondLimit = active && this.#announced.size >= MOST_FIRING;
+    // While the count is muted, nothing else would tell of a further device.
+    const isBeyondLimit = active &&
+      this.#announced.size >= MOST_FIRING * (this.#others.mute ? 2 : 1);
     if (!this.deps.journal.hasRoom || isBeyondLimit || device.inOutage) {
       this.#waiting.add(device);
       return;
@@ -332,42 +470,34 @@ export class RuleWatch {
     this.#publish(device, active, value, this.terms.sentence(device, active));
   }
 
-  #announceOutage(): void {
+  #tellOfOthers(endsMute = false): void {
     const others = this.#others;
     const { time, journal } = this.deps;
-    const isDue = this.#outage.hasGrown && time.running() - others.announcedAt >= OUTAGE_PAUSE_MS;
-    if (others.inOutage && others.announced !== undefined && !isDue || !journal.hasRoom) return;
-    if (others.announced === undefined) others.since = time.wall();
-    others.inOutage = true;
-    const { count, names } = this.#outage.describe();
-    const grace = writeDuration(this.terms.outageGraceMs ?? 0);
-    const says = `many devices have lost their connections together: ${names}. ` +
-      `Each that stays away for ${grace} gets its own alert`;
-    this.#publish(others, true, count, says);
-  }
-
-  #countOthers(): void {
-    const others = this.#others;
-    const count = this.#announced.size < MOST_FIRING ? 0 : this.#unannounced;
-    const now = this.deps.time.running();
-    if (count === (others.announced?.value ?? 0) || !this.deps.journal.hasRoom) return;
-    if (count === 0) {
-      this.#othersPause = { ms: 0, endsAt: 0 };
-      const says = others.inOutage
-        ? "each device of the outage is back, or has its own alert"
-        : "every alert has its own message again";
-      return this.#publish(others, false, 0, says);
+    const { size } = this.#announced;
+    const isOutage = size < MOST_FIRING && this.#outage.hasActive;
+    const count = size < MOST_FIRING && !others.mute ? 0 : this.#unannounced;
+    if (!isOutage && count === 0 && others.firedText !== undefined) {
+      this.#record(others, "resolved");
+      this.note(others);
     }
-    if (now < this.#othersPause.endsAt) return;
-    const ms = Math.min(COUNT_PAUSE_MS.longest, 2 * this.#othersPause.ms || COUNT_PAUSE_MS.first);
-    this.#othersPause = { ms, endsAt: now + ms };
-    if (others.announced === undefined) others.since = this.deps.time.wall();
-    others.inOutage = undefined;
-    this.#publish(others, true, count, `${count} more firing, besides the first ${MOST_FIRING}`);
+    if (others.mute !== undefined || !journal.hasRoom) return;
+    const now = time.running();
+    const due = isOutage
+      ? this.#othersAlert.ofOutage(this.terms.outageGraceMs ?? 0, now, endsMute)
+      : this.#othersAlert.ofCount(count, size, now, endsMute);
+    if (due === undefined) return;
+    if (due.count === 0) return this.#publish(others, false, 0, due.says);
+    if (others.firedText === undefined) Object.assign(others, { since: time.wall(), beganAt: now });
+    // The history keeps the height of a storm.
+    if (due.count > Number(others.announced?.value)) others.firedText = undefined;
+    const ending = endsMute ? `. ${MUTE_ENDED}, and ${this.active} alerts still fire` : "";
+    this.#publish(others, true, due.count, due.says + ending);
   }
 
   /** Ends a device's alert at once, and forgets the device unless it is `dismissed`. */
   end(device: WatchedDevice, why: string, dismissed = false): void {
+    this.#record(device, dismissed ? "dismissed" : "removed");
+    this.#mutes.end(device);
     Object.assign(device, { holds: false, active: false, dismissed, value: undefined });
     this.#waiting.delete(device);
     this.#outage.leave(device);
@@ -382,6 +512,10 @@ export class RuleWatch {
     for (const device of this.#noted()) this.end(device, why);
   }
 
+  #textOf(firing: boolean, says: string): string {
+    return `${headingOf(this.name, this.terms.title, firing)}: ${says}.`;
+  }
+
   #publish(device: WatchedDevice, firing: boolean, value: ReadingValue | null, says: string): void {
     const { name: rule, terms: { title }, deps: { time, log, brokerId } } = this;
     const { topic, by } = device;
@@ -394,7 +528,7 @@ export class RuleWatch {
       by,
       value,
       since: new Date(firing ? device.since : wall).toISOString(),
-      text: `${headingOf(rule, title, firing)}: ${says}.`,
+      text: this.#textOf(firing, says),
       broker: brokerId,
       time: new Date(wall).toISOString(),
     };
@@ -403,6 +537,7 @@ export class RuleWatch {
     else if (device.announced === undefined) log.info("an alert is firing", fields);
     device.announcedAt = time.running();
     device.announced = firing ? message : undefined;
+    if (firing) device.firedText ??= message.text;
     if (firing && device !== this.#others) this.#announced.add(device);
     else this.#announced.delete(device);
     this.note(device, message);
@@ -447,6 +582,10 @@ export class RuleWatch {
     const { name, terms: { subjects } } = this;
     device.stored = stored;
     const note = this.#needsNote(device) ? noteOf(device, name, subjects) : undefined;
-    this.deps.journal.note(`device/${alertTopicOf(name, device)}`, note, message);
+    this.deps.journal.note(this.#keyOf(device), note, message);
+  }
+
+  #keyOf(device: WatchedDevice): string {
+    return `device/${alertTopicOf(this.name, device)}`;
   }
 }

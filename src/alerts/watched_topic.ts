@@ -32,6 +32,11 @@ export function watchedTopic(rule: AlertRule, topic: string): WatchedTopic | und
   return { topic: kind === "CMD" ? topic : sender.topicOf("DATA"), kind };
 }
 
+/** A rule without a list watches every device. */
+export function watchesDevice({ devices }: AlertRule, by: string | undefined): boolean {
+  return devices === undefined || by === undefined || devices.includes(by);
+}
+
 /** Returns the one kind of message to which the rule's topic, or else its table, is limited. */
 function namedKind({ topic, filters }: AlertRule): SparkplugKind | undefined {
   const kindOf = (filter: string) => sparkplugSender(filter)?.kind;

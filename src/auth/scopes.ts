@@ -28,6 +28,7 @@ export const ACTION_NAMES = [
   "publish",
   "delete-retained",
   "dismiss-device",
+  "mute-alert",
   "drop-channel",
   "delete-now",
   "drop-bridge",

@@ -76,14 +76,25 @@ const OPEN_TO_NAMED = "/metrics";
 
 /**
  * Every user in the password file may read these, whatever its scopes. `/` is the web page, which
- * contains no data itself, and the list of alerts keeps to the scopes of its caller.
+ * contains no data itself, and the lists of alerts keep to the scopes of their caller.
  */
 const OPEN_TO_OPERATORS = [
   "/",
   "/v1/operations/me",
   "/v1/operations/alerts",
+  "/v1/operations/alerts/history",
   "/v1/operations/alerts/status",
 ];
+
+function hasNoLimits({ scopes }: Caller): boolean {
+  return scopes === undefined || scopes.includes(EVERYTHING);
+}
+
+/** Returns true for those who may save rules and delete data, if the listener allows changes. */
+export function maySave(caller: Caller | undefined): boolean {
+  return caller !== undefined &&
+    (hasNoLimits(caller) || caller === LINK_CALLER || caller === LINK_CALLER_BESIDE_OPERATORS);
+}
 
 /** Problems name topics and client ids to those who may read the refusals, which name them too. */
 export function seesClients(caller: Caller | undefined): boolean {
@@ -174,8 +185,8 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
     OPEN_TO_OPERATORS.includes(path) || scopesAllow(scopes, path) ||
     ofEnvironment && scopeCovers(MESSAGES, path)
   ) {
-    const acts = scopes === undefined || scopes.includes(EVERYTHING) || scopeCovers(ACTIONS, path);
     const caller = { name, scopes, ...ofEnvironment && { ofEnvironment } };
+    const acts = hasNoLimits(caller) || scopeCovers(ACTIONS, path);
     return { served: true, operator: acts ? name : undefined, caller };
   }
   const needed = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));

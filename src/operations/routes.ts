@@ -15,7 +15,7 @@ import { Scrapes } from "./metrics/scrape.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
 import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/users/acl.ts";
-import { alertsFor } from "./v1/alerts.ts";
+import { alertsFor, listHistory } from "./v1/alerts.ts";
 import { ConfigRoute } from "./v1/config.ts";
 import { editsRoute } from "./v1/edits.ts";
 import { consumers } from "./v1/channels/consumers.ts";
@@ -139,6 +139,10 @@ export function routesOf(
         );
         return jsonResponse(200, { alerts });
       },
+    ),
+    listing(
+      "alerts/history",
+      ({ caller, request: { query } }) => listHistory(deps.alerts?.(), caller, query, clock),
     ),
     listing("alerts/status", async ({ caller, operator, request: { query } }) => {
       const maySave = operator !== undefined && actions.isOnFor(operator);

@@ -48,6 +48,8 @@ export interface RuleStatus {
   /** Null until the rule has read its table. */
   readonly devices: number | null;
   readonly firing: number;
+  /** How many of those are muted, if any is. */
+  readonly muted?: number;
   readonly last_reading: string | null;
   /** The devices that the rule lists, once it has read its table. */
   readonly listed?: readonly { readonly by: string; readonly last_reading: string | null }[];

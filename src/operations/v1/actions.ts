@@ -5,6 +5,7 @@ import { single } from "../../listeners/request_head.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
 import { clientOfReader, groupOfReader, isBridgeReader } from "../../storage/sessions/readers.ts";
 import { forgetStream } from "../../storage/notes/sent_streams.ts";
+import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import type { Dashboard, DashboardDependencies } from "../dashboard.ts";
 import {
@@ -14,6 +15,7 @@ import {
   jsonResponse,
   objectIn,
 } from "../../listeners/http/message.ts";
+import { muteAlerts } from "./alerts.ts";
 import { dropChannel } from "./channels/former.ts";
 import { deadLettersOf, jobsOf } from "./channels/messages.ts";
 import type { HttpRoute } from "../router.ts";
@@ -52,12 +54,17 @@ type Body = Readonly<Record<string, unknown>>;
 
 interface Action {
   readonly keys: readonly string[];
-  run(body: Body, done: (count: number) => void): Promise<void>;
+  /** May resolve to further fields of the answer. */
+  run(
+    body: Body,
+    done: (count: number) => void,
+    caller: Caller | undefined,
+  ): Promise<object | void>;
 }
 
 export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, HttpRoute][] {
   return Object.entries(actionsOf(dashboard.deps)).map(([name, action]) => {
-    const answer: HttpRoute["answer"] = ({ request, operator }) => {
+    const answer: HttpRoute["answer"] = ({ request, operator, caller }) => {
       let done = 0;
       const work = gate.run(request, operator, async (logged) => {
         try {
@@ -65,11 +72,11 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
           for (const [key, value] of Object.entries(body)) {
             if (key !== "payload") logged[key] = String(value);
           }
-          await action.run(body, (count) => done += count);
+          const more = await action.run(body, (count) => done += count, caller);
           if (!NEED_NO_FLUSH.has(name)) {
             await flushProviders(dashboard.deps.broker.providers.values());
           }
-          return jsonResponse(200, { done });
+          return jsonResponse(200, { done, ...more });
         } catch (error) {
           return failureResponse(error, { done });
         } finally {
@@ -207,6 +214,16 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
           );
         }
         done(1);
+      },
+    },
+    "mute-alert": {
+      keys: ["rule", "for", "topic", "by"],
+      async run(body, done, caller) {
+        const topic = "topic" in body ? textIn(body, "topic") : undefined;
+        const which = { rule: textIn(body, "rule"), topic, by: body.by?.toString() };
+        const answer = await muteAlerts(deps.alerts?.(), caller, which, textIn(body, "for"));
+        done(answer.muted);
+        return answer;
       },
     },
     "drop-channel": {

@@ -239,8 +239,34 @@ export const ALERT_DEVICE = noteKind({
       beganAt: figure,
       announcedAt: figure,
     }),
+    mute: fields({ until: figure, from: figure, forMs: figure, ofRule: flag }),
+    firedText: either(text, oneOf(null)),
+    lastTold: text,
   }),
   effect: "the device's alert begins anew",
+});
+
+/** An entry of the history. `unnamed` is the text of the broker's own alert without topics and client ids. */
+export const ENDED_ALERT = noteKind({
+  store: ALERT_NOTES,
+  topics: /^ended\//,
+  shape: fields({
+    number: count,
+    rule: text,
+    topic: text,
+    text,
+    since: integer,
+    until: integer,
+    ended: oneOf("resolved", "dismissed", "removed"),
+  }, {
+    title: text,
+    by: text,
+    table: text,
+    value_column: text,
+    by_column: text,
+    unnamed: text,
+  }),
+  effect: "the history lacks one alert",
 });
 
 /** The signature with which a rule has read its table, or has had a reading. */

@@ -1,0 +1,80 @@
+import type { Provider } from "../storage/contract.ts";
+import type { NoteOf } from "../storage/notes/kind.ts";
+import { NoteStore } from "../storage/notes/store.ts";
+import { ENDED_ALERT } from "../storage/notes/table_kinds.ts";
+import type { AlertJournal } from "./journal.ts";
+
+/** The last two bounds keep a storm and a flapping alert from evicting what else has happened. */
+const MOST = { inAll: 1_000, ofRule: 200, ofAlert: 20 };
+
+const OF_ENDED = "ended/";
+
+/** Its times are Unix milliseconds. */
+export type EndedAlert = Readonly<Omit<NoteOf<typeof ENDED_ALERT>, "number">>;
+
+interface HistoryEntry {
+  readonly key: string;
+  /** Rises with each entry, whatever the clock does. */
+  readonly number: number;
+  readonly alert: EndedAlert;
+}
+
+/** Keeps the alerts that have ended. A new entry takes over the note of the one that it evicts. */
+export class AlertHistory {
+  /** Oldest first. */
+  #entries: HistoryEntry[] = [];
+  readonly #freeKeys = new Set(Array.from({ length: MOST.inAll }, (_, i) => OF_ENDED + i));
+
+  constructor(private readonly journal: Pick<AlertJournal, "note" | "noteBeside">) {}
+
+  /** @throws StorageFailure */
+  async load(provider: Provider): Promise<void> {
+    const notes = new NoteStore(provider, ENDED_ALERT).sound(`${OF_ENDED}+`);
+    for await (const { topic: key, note: { number, ...alert } } of notes) {
+      this.#entries.push({ key, number, alert });
+      this.#freeKeys.delete(key);
+    }
+    this.#entries.sort((a, b) => a.number - b.number);
+  }
+
+  /** The one that was added last comes first. */
+  get all(): EndedAlert[] {
+    return this.#entries.map(({ alert }) => alert).reverse();
+  }
+
+  get bytes(): number {
+    return this.#entries.reduce(
+      (sum, { alert: { topic, by = "", text, unnamed = "" } }) =>
+        sum + 300 + topic.length + 2 * (by.length + text.length + unnamed.length),
+      0,
+    );
+  }
+
+  /** @param stateKey that of the note which says that the alert has ended */
+  add(alert: EndedAlert, stateKey: string): void {
+    const number = (this.#entries.at(-1)?.number ?? 0) + 1;
+    const evicted = this.#evictedBy(alert);
+    if (evicted) this.#entries.splice(this.#entries.indexOf(evicted), 1);
+    const key = evicted?.key ?? this.#freeKeys.values().next().value!;
+    this.#freeKeys.delete(key);
+    this.#entries.push({ key, number, alert });
+    this.journal.noteBeside(stateKey, key, { ...alert, number });
+  }
+
+  #evictedBy({ rule, topic, by }: EndedAlert): HistoryEntry | undefined {
+    const ofRule = this.#entries.filter(({ alert }) => alert.rule === rule);
+    const ofAlert = ofRule.filter(({ alert }) => alert.topic === topic && alert.by === by);
+    if (ofAlert.length >= MOST.ofAlert) return ofAlert[0];
+    // The alert that counts others tells how large a storm was, and so it outlasts them.
+    if (ofRule.length >= MOST.ofRule) return ofRule.find(({ alert }) => alert.topic !== "");
+    return this.#freeKeys.size === 0 ? this.#entries[0] : undefined;
+  }
+
+  forget(isMeant: (alert: EndedAlert) => boolean): void {
+    this.#entries = this.#entries.filter(({ key, alert }) => {
+      if (!isMeant(alert)) return true;
+      this.#freeKeys.add(key);
+      this.journal.note(key, undefined);
+    });
+  }
+}
