@@ -20,19 +20,23 @@ import {
 } from "./state.ts";
 import { channelsView, readersView } from "./views/channels.ts";
 import { clientsView, refusedView } from "./views/clients.ts";
-import { firingCount } from "./views/alerts.ts";
+import { unmutedCount } from "./views/alerts.ts";
+import { alertsView } from "./views/alerts_tab.ts";
 import { bridgesView } from "./views/bridges.ts";
 import { exchangesView } from "./views/exchanges.ts";
 import { gatewaysView } from "./views/gateways.ts";
 import { tablesView } from "./views/tables.ts";
-import { overviewView, remedyOf, storageView } from "./views/overview.ts";
+import { overviewView, storageView } from "./views/overview.ts";
+import { attentionCount } from "./views/problems.ts";
 import { queuesView } from "./views/queues.ts";
+import { remedyOf } from "./views/remedies.ts";
 import { savedView } from "./views/saved.ts";
 import { topicsView } from "./views/topics.ts";
 import { usersView } from "./views/users.ts";
 
 const VIEWS = new Map<string, () => Content>(Object.entries({
   overview: overviewView,
+  alerts: alertsView,
   topics: topicsView,
   tables: tablesView,
   saved: savedView,
@@ -52,18 +56,20 @@ const VIEWS = new Map<string, () => Content>(Object.entries({
 const GONE_AFTER_MS = 8_000;
 
 function tab(name: string, current: string, problems: readonly Problem[] = []): Content {
-  const worst = problems.find((problem) => remedyOf(problem)[0] === name);
+  const worst = name === "alerts" && !state.gone && unmutedCount() > 0
+    ? "critical"
+    : problems.find((problem) => remedyOf(problem)[0] === name)?.severity;
   return (name !== "bridges" || state.me?.bridges || worst !== undefined) &&
     (name !== "exchanges" || state.me?.amqp) &&
     (name !== "users" || state.me?.users) && (name !== "gateways" || state.me?.gateways) &&
-    (name !== "saved" || state.me?.edits_file || state.me?.alert_rules) &&
+    (name !== "saved" || state.me?.edits_file) &&
     h(
       "a",
       { href: `#${name}`, "aria-current": name === current && "page" },
       name[0].toUpperCase() + name.slice(1),
       worst &&
         h("span.dot", {
-          class: worst.severity === "critical" ? "bad" : "warn",
+          class: worst === "critical" ? "bad" : "warn",
           role: "img",
           "aria-label": "needs attention",
         }),
@@ -131,7 +137,7 @@ function draw(): void {
   Object.assign(state, { me, gone });
   const status = statusFeed().body;
   const view = VIEWS.has(place().view) ? place().view : "overview";
-  const count = (status?.problems.length ?? 0) + firingCount();
+  const count = attentionCount();
   const mark = gone ? "(no answer) " : count ? `(${count}) ` : "";
   document.title = `${mark}${status ? `${status.id} – ` : ""}saguin`;
   const asking = me && state.dialog;

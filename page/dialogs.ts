@@ -68,16 +68,21 @@ export interface Action {
   readonly question: string;
   readonly consequence: string;
   readonly danger?: boolean;
+  /** True for an action that is rarely the right one, whose button is only a quiet word. */
+  readonly isQuiet?: boolean;
+  /** Buttons that confirm in the place of `label`, each with what it adds to the body. */
+  readonly answers?: Readonly<Record<string, ActionBody>>;
   /** Turns the number of changed items into a message. */
   readonly done: (count: number) => string;
 }
 
 /** Returns the button for an action. If the operator may not use it, it says what opens it. */
 export function actionButton(action: Action): Content {
-  const { name, deletes, label, danger } = action;
+  const { name, deletes, label, danger, isQuiet } = action;
   const isOpen = deletes ? state.me.deletes : state.me.actions.includes(name);
+  const look = isQuiet ? "plain aside" : danger && "danger";
   return isOpen
-    ? h("button", { key: label, class: danger && "danger", onclick: () => askFirst(action) }, label)
+    ? h("button", { key: label, class: look, onclick: () => askFirst(action) }, label)
     : closedButton(label, deletes ? DELETING : { scope: `/v1/actions/${name}`, actions: true });
 }
 
@@ -130,7 +135,7 @@ function fieldInput({ name, label, lines, choices }: ActionField, body: ActionBo
 }
 
 function askFirst(action: Action): void {
-  const { name, label, fields, form, question, consequence, done, danger } = action;
+  const { name, label, fields, form, question, consequence, done, danger, answers } = action;
   const body = { ...action.body };
   // After the action, a dialog with the details of a row would show old facts. A trace is the
   // exception, because its packets appear in that dialog.
@@ -142,24 +147,31 @@ function askFirst(action: Action): void {
     h("p", null, consequence),
     fields?.map((field) => fieldInput(field, body)),
     own?.content,
+    answers && h(
+      "div.answers",
+      { key: "answers" },
+      Object.entries(answers).map(([text, more]) =>
+        h("button.primary", { disabled: busy, onclick: () => act(more) }, text)
+      ),
+    ),
     failure && h("p.failure", { role: "alert" }, failure),
     h(
       "footer",
       { key: "buttons" },
       h("button", { onclick: closeDialog, autofocus: true }, busy || failure ? "Close" : "Cancel"),
-      h("button.primary", {
+      !answers && h("button.primary", {
         id: "confirm",
         class: danger && "danger",
         disabled: busy || own?.ready === false,
-        onclick: act,
+        onclick: () => act(),
       }, busy ? "Working…" : label),
     ),
   ];
-  async function act() {
+  async function act(more?: ActionBody) {
     busy = true;
     state.draw();
     try {
-      const answer = await send(action, body);
+      const answer = await send(action, { ...body, ...more });
       if (state.dialog === dialog) state.dialog = after;
       notify(
         answer.running

@@ -56,6 +56,7 @@ export function clockTime(ms: number): string {
 const SECONDS = { ...TIME, second: "2-digit" } as const;
 const DAY = { month: "short", day: "numeric" } as const;
 const ofAnyDay = new Intl.DateTimeFormat("en", { ...SECONDS, ...DAY, year: "numeric" });
+const ofThisYear = new Intl.DateTimeFormat("en", { ...DAY, ...TIME, weekday: "short" });
 const withSeconds = new Intl.DateTimeFormat("en", SECONDS);
 const dayOnly = new Intl.DateTimeFormat("en", DAY);
 const monthOnly = new Intl.DateTimeFormat("en", { month: "short", year: "numeric" });
@@ -63,6 +64,13 @@ const monthOnly = new Intl.DateTimeFormat("en", { month: "short", year: "numeric
 export function fullTime(time: number | string): string {
   const date = new Date(time);
   return Number.isNaN(date.getTime()) ? "–" : ofAnyDay.format(date);
+}
+
+/** Formats a time to the minute, with as much of its date as differs from that of `now`. */
+export function dayAndTime(ms: number, now: number): string {
+  const [date, today] = [new Date(ms), new Date(now)];
+  if (date.toDateString() === today.toDateString()) return `today ${ofToday.format(ms)}`;
+  return (date.getFullYear() === today.getFullYear() ? ofThisYear : PERIOD_FORMATS.hour).format(ms);
 }
 
 export const localZone = ofToday.resolvedOptions().timeZone;

@@ -12,6 +12,9 @@ export interface Problem {
   readonly subject: string;
   readonly severity: "critical" | "warning";
   readonly text: string;
+  /** The topics of the broker's own alerts that this line can raise. */
+  readonly alert_topics?: readonly string[];
+  readonly is_first_limit?: true;
 }
 
 export interface Status {

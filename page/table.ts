@@ -50,6 +50,8 @@ export interface List<Row> {
   readonly more?: (row: Row) => Content;
   /** Draws the rows in its own way, or returns undefined to have them drawn as usual. */
   readonly rows?: (rows: readonly Row[]) => Content;
+  /** Draws the rows of a list without columns, in the place of a table. */
+  readonly body?: (rows: readonly Row[]) => Content;
 }
 
 /** One page of a list, as the broker answers it. */
@@ -188,7 +190,8 @@ export function listSection<Row>(list: List<Row>): Content {
       "div.panel",
       null,
       error?.status && h("p.empty", null, errorText(error)),
-      !!body?.rows.length && sortedTable(list, body.rows, settings.sort),
+      !!body?.rows.length &&
+        (list.body?.(body.rows) ?? sortedTable(list, body.rows, settings.sort)),
       body?.matched === 0 && h("p.empty", null, filtered ? "Nothing matches." : list.empty),
       !body && !error?.status && h("p.empty", null, error?.message ?? "Reading…"),
       body && pager(body, turn),
@@ -239,7 +242,7 @@ function controls<Row>(
       spellcheck: "false",
       oninput: set("filter"),
     }),
-    phone.matches &&
+    phone.matches && columns.length > 0 &&
       h(
         "select",
         { value: sort, "aria-label": `Sort ${title}`, onchange: set("sort") },

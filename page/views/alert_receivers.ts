@@ -5,7 +5,7 @@ import { closedButton, code, DELETING } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { exact } from "../figures.ts";
 import { ask, type Feed, feed, type RouteError, state } from "../state.ts";
-import { ago, badge, waiting } from "../table.ts";
+import { ago, badge, section, waiting } from "../table.ts";
 import { phoneLines } from "./phone_lines.ts";
 
 const OUTCOMES = {
@@ -92,4 +92,9 @@ export function alertReceivers(rule?: string): Content {
       ),
     phoneLines(answer.body),
   );
+}
+
+export function receiversSection(): Content {
+  const receivers = h("div.panel.receivers", null, alertReceivers());
+  return section("receivers", "Receivers of alerts", undefined, receivers);
 }

@@ -1,13 +1,16 @@
-// Draws the firing alerts on the overview.
+// Draws the firing alerts.
 import { errorText } from "../closed.ts";
-import { actionButton } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
-import { some } from "../figures.ts";
+import { dayAndTime, exact, some } from "../figures.ts";
+import { DAY_MS, type PlotRange } from "../plot/plot.ts";
 import { statusFeed } from "../plots.ts";
-import { feed, place, setQuery, state, withQuery } from "../state.ts";
+import { feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
+import { dismissButton, muteButton, ruleButtons, ruleNameOf } from "./alert_buttons.ts";
+import { foldedLine, linkedLine } from "./lines.ts";
+import { problemOfAlert, remedyLink } from "./remedies.ts";
 
-interface Alert {
+export interface Alert {
   readonly rule: string;
   readonly title?: string;
   /** Empty for the alert that counts those without a message of their own. */
@@ -19,117 +22,110 @@ interface Alert {
   readonly table?: string;
   readonly value_column?: string;
   readonly by_column?: string;
+  /** Only a muted alert has these. `holds` is false if it would be resolved without its mute. */
+  readonly muted_until?: string;
+  readonly holds?: boolean;
+  readonly text_now?: string;
 }
 
 export interface FiringRule {
   readonly rule: string;
   readonly firing: number;
+  readonly muted?: number;
   /** The alert that counts others if there is one, and else the newest. */
   readonly first: Alert;
+  /** The alerts to list, if they are known already. */
+  readonly listed?: readonly Alert[];
 }
-
-const DAY_MS = 86_400_000;
 
 /** A rule can list a thousand alerts, so they are read less often than their number. */
-const OPEN_RULE_EVERY_MS = 5_000;
+const LIST_EVERY_MS = 5_000;
 
-function linkOf({ table, topic, by, since, value_column, by_column }: Alert): string {
-  if (table === undefined) {
-    const views: Record<string, string> = {
-      bridge: "#bridges",
-      certificate: "#refused",
-      memory: "#overview",
-    };
-    return views[topic.split("/")[0]] ?? "#storage";
-  }
-  // The plot begins before the alert does, so that it shows even a device that has long been silent.
-  const ageMs = state.me.now_ms - Date.parse(since);
-  const from = ageMs < DAY_MS / 2 ? "-24h" : ageMs < 6 * DAY_MS ? "-7d" : "-30d";
-  const device = { topic: topic || undefined, by: by_column, is: by };
-  return withQuery("#tables", { table, ...device, field: value_column, from });
+export function alertsFeed(rule?: string) {
+  const route = withQuery("alerts", { rule });
+  return feed<{ readonly alerts: readonly Alert[] }>(route, route, { everyMs: LIST_EVERY_MS });
 }
 
-function dismissButton({ table, topic, by }: Alert): Content {
-  return table !== undefined && topic !== "" && actionButton({
-    name: "dismiss-device",
-    label: "Dismiss",
-    body: { topic, by },
-    question: `Dismiss ${by === undefined ? topic : `${by} on ${topic}`}?`,
-    consequence: "All alerts of this device are resolved, and none fires until it reports again. " +
-      "Its history stays.",
-    done: () => "The device is dismissed.",
+export function byRule(alerts: readonly Alert[]): FiringRule[] {
+  return Array.from(Map.groupBy(alerts, ({ rule }) => rule), ([rule, listed]) => {
+    const muted = listed.filter(({ muted_until }) => muted_until).length;
+    return { rule, firing: listed.length, muted, first: listed[0], listed };
   });
+}
+
+export function alertLink(alert: Alert, range: PlotRange): string {
+  const { table, topic, by, value_column, by_column } = alert;
+  if (table === undefined) return topic === "" ? "#alerts" : remedyLink(problemOfAlert(topic));
+  const device = { topic: topic || undefined, by: by_column, is: by };
+  return withQuery("#tables", { table, ...device, field: value_column, ...range });
+}
+
+export function mutedUntil({ muted_until: until }: Alert): string | undefined {
+  return until && `muted until ${dayAndTime(Date.parse(until), state.me.now_ms)}`;
+}
+
+function firingBadge(isMuted: boolean): Content {
+  return isMuted ? badge("muted") : badge("firing", "bad");
 }
 
 function alertLine(alert: Alert): Content {
-  return h(
-    "li",
-    { key: JSON.stringify([alert.rule, alert.topic, alert.by]) },
-    h(
-      "a",
-      { href: linkOf(alert) },
-      badge("firing", "bad"),
-      h("span", null, alert.text),
-      h("span.quiet", null, "began ", ago(alert.since)),
-    ),
-    dismissButton(alert),
-  );
+  const { rule, topic, by, since, text, holds, text_now } = alert;
+  const muted = mutedUntil(alert);
+  // The plot begins before the alert does, so that it shows even a device that has long been silent.
+  const ageMs = state.me.now_ms - Date.parse(since);
+  const from = ageMs < DAY_MS / 2 ? "-24h" : ageMs < 6 * DAY_MS ? "-7d" : "-30d";
+  return linkedLine(JSON.stringify([rule, topic, by]), alertLink(alert, { from }), {
+    badge: firingBadge(muted !== undefined),
+    text,
+    details: [
+      ["began ", ago(since), muted && ` · ${muted}`],
+      muted && h("span", { class: holds ? "bad" : "good" }, `Now: ${text_now}`),
+    ],
+    buttons: [dismissButton(alert), muteButton(alert)],
+  });
 }
 
-function linesOfRule(rule: string): Content {
-  const route = withQuery("alerts", { rule });
-  const { body, error } = feed<{ readonly alerts: readonly Alert[] }>(route, route, {
-    everyMs: OPEN_RULE_EVERY_MS,
-  });
+function linesOfRule({ rule, listed }: FiringRule): Content {
+  if (listed) return listed.map(alertLine);
+  const { body, error } = alertsFeed(rule);
   if (error || !body) return h("li.empty", null, error ? errorText(error) : "Reading…");
   return body.alerts.map(alertLine);
 }
 
-/** The page's address says which rules are open, so that they stay open through a reload. */
-function foldedLine({ rule, firing, first }: FiringRule): Content {
-  const open = place().query.getAll("alerts");
-  const isOpen = open.includes(rule);
-  const onclick = () =>
-    setQuery({ alerts: isOpen ? open.filter((each) => each !== rule) : [...open, rule] });
-  return h(
-    "li.folded",
-    { key: rule, "data-rule": rule },
-    h(
-      "button.plain",
-      { "aria-expanded": String(isOpen), onclick },
-      badge("firing", "bad"),
-      h(
-        "span",
-        null,
-        `${some(firing, "alert")} of `,
-        first.table ? first.title ?? `rule ${rule}` : "the broker",
-      ),
-      first.topic === ""
-        ? h("span.quiet", null, "one message has counted several of them")
-        : h("span.quiet", null, "the newest began ", ago(first.since)),
-    ),
-    isOpen && h("ul", null, linesOfRule(rule)),
-  );
+function ruleLine(each: FiringRule): Content {
+  const { rule, firing, muted = 0, first } = each;
+  if (firing === 1) return alertLine(first);
+  const newest = first.topic === ""
+    ? "one message has counted several of them"
+    : ["the newest began ", ago(first.since)];
+  return foldedLine(rule, {
+    badge: firingBadge(muted >= firing),
+    text: `${some(firing, "alert")} of ${ruleNameOf(first)}`,
+    details: [[newest, muted > 0 && ` · ${muted < firing ? exact(muted) : "all"} muted`]],
+    // The overview lists only a part of the broker's own alerts here.
+    buttons: first.table === undefined && each.listed ? [] : ruleButtons(each),
+  }, () => linesOfRule(each));
 }
 
-function firingRules(): readonly FiringRule[] {
-  return statusFeed().body?.alerts_by_rule ?? [];
+function totalOf(rules: readonly FiringRule[], figure: "firing" | "muted"): number {
+  return rules.reduce((sum, rule) => sum + (rule[figure] ?? 0), 0);
 }
 
-export function firingCount(): number {
-  return firingRules().reduce((sum, { firing }) => sum + firing, 0);
+export function unmutedCount(rules = statusFeed().body?.alerts_by_rule ?? []): number {
+  return totalOf(rules, "firing") - totalOf(rules, "muted");
 }
 
-export function firingAlerts(): Content {
-  const total = firingCount();
+export function firingSection(rules: readonly FiringRule[]): Content {
+  const [total, muted] = [totalOf(rules, "firing"), totalOf(rules, "muted")];
   return !state.gone && total > 0 && h(
     "section",
     { key: "alerts", "aria-label": "Alerts" },
-    h("h2.title", null, some(total, "alert is firing", "alerts are firing")),
     h(
-      "ul.panel",
-      { id: "alerts" },
-      firingRules().map((each) => each.firing > 1 ? foldedLine(each) : alertLine(each.first)),
+      "h2.title",
+      null,
+      some(total, "alert is firing", "alerts are firing"),
+      muted > 0 && `, ${exact(muted)} muted`,
     ),
+    h("ul.panel.lines", { id: "alerts" }, rules.map(ruleLine)),
   );
 }

@@ -38,12 +38,7 @@ function discard(): void {
 export function copyButtons(): Content {
   const button = (label: string, tone: string, onclick: () => void) =>
     maySave() ? h("button", { class: tone, onclick }, label) : closedButton(label, SAVING);
-  return h(
-    "div.buttons",
-    null,
-    button("Put back", "primary", putBack),
-    button("Discard", "danger", discard),
-  );
+  return [button("Put back", "primary", putBack), button("Discard", "danger", discard)];
 }
 
 export function missingFile(): Content {
@@ -54,6 +49,6 @@ export function missingFile(): Content {
     h("h2", null, "The page's file is missing"),
     h("p", null, "The database has a copy of what ", code(saved.file), " held."),
     contents(),
-    copyButtons(),
+    h("div.buttons", null, copyButtons()),
   );
 }

@@ -155,7 +155,7 @@ function howToApply(): Content {
       !files && ["If it has ", code("alerts"), ", add only the rule there."],
     ],
     howToReload(),
-    ["Open ", h("a", { href: "#saved" }, "Saved"), " to get its messages on a phone."],
+    ["Open ", h("a", { href: "#alerts" }, "Alerts"), " to get its messages on a phone."],
   );
 }
 
@@ -187,7 +187,7 @@ function showSaved(saved: SavedRule, awaitsRow: boolean, second?: SavedRule): vo
         "p",
         null,
         "The overview shows it while it fires. You can change or remove it under ",
-        h("a", { href: "#saved" }, "Saved"),
+        h("a", { href: "#alerts" }, "Alerts"),
         ".",
       ),
       alertReceivers(saved.name),

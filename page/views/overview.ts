@@ -1,104 +1,16 @@
-import { errorText } from "../closed.ts";
-import { type Content, h } from "../dom.ts";
-import { maySave } from "../edits.ts";
+import type { Content } from "../dom.ts";
 import { bytes, duration } from "../figures.ts";
 import { pinnedPlots } from "../plot/pins.ts";
-import { plotSection, type Problem, statusFeed } from "../plots.ts";
-import { type Query, state, withQuery } from "../state.ts";
-import { badge, figure, type List, listSection, words } from "../table.ts";
-import { firingAlerts } from "./alerts.ts";
-import { deleteNowButton } from "./delayed_deletion.ts";
+import { plotSection } from "../plots.ts";
+import { figure, type List, listSection, words } from "../table.ts";
 import { memorySections } from "./memory.ts";
-import { copyButtons } from "./missing_file.ts";
+import { alertsOfOverview, needsAttention } from "./problems.ts";
 import { recentTopics } from "./topics.ts";
 
-/**
- * Returns the view in which a problem can be fixed, and the query that selects the affected item.
- */
-export function remedyOf({ kind, subject }: Problem): readonly [view: string, query?: Query] {
-  const name = subject || undefined;
-  // The tabs ask this before `me` has answered.
-  const isSavedRule = state.me && maySave() && !state.me.alert_rules?.names.includes(subject);
-  const remedies: Record<string, readonly [string, Query?]> = {
-    misfit: ["tables", { table: name }],
-    missed_birth: ["tables"],
-    bridge: ["bridges"],
-    bridge_loss: ["bridges"],
-    falling_behind: ["bridges"],
-    reader_passed: ["readers", { "readers.filter": name }],
-    records_lost: ["readers", { "lost.filter": name }],
-    group: ["readers", { "groups.filter": name }],
-    dead_letters: ["queues", name ? { queue: name } : { "queues.sort": "-open_dead_letters" }],
-    no_worker: ["queues", name ? { queue: name } : { "queues.sort": "-depth" }],
-    no_consumer: ["queues", name ? { amqp: name } : { "amqp.sort": "-ready" }],
-    missed: ["queues", { "amqp.sort": "-missed" }],
-    suspended_binding: ["queues", { "suspended.filter": name }],
-    control_character: ["topics", { topic: name }],
-    former_channel: ["channels"],
-    delayed_deletion: [/^(table|rollup):/.test(subject) ? "tables" : "channels"],
-    former_bridge: ["bridges"],
-    missing_channel_rule: ["refused"],
-    restart_needed: ["overview"],
-    users: ["users"],
-    certificate: ["refused"],
-    login_back_end: ["refused"],
-    tokens: ["refused"],
-    presence: ["clients"],
-    client_id: ["clients", { "clients.filter": name }],
-    duplicate_gateway: ["gateways"],
-    gateways: ["gateways"],
-    edits_file: ["saved"],
-    reload: ["overview"],
-    rule_unmatched: [isSavedRule ? "saved" : "tables"],
-    rule_flapping: [isSavedRule ? "saved" : "tables"],
-    slow: ["clients"],
-    dropped: ["clients", { "clients.sort": "-waiting" }],
-    subscriber_loss: ["clients", { "clients.sort": "-waiting" }],
-    refused: ["refused", { "refused.filter": name }],
-  };
-  return remedies[kind] ?? ["storage"];
-}
-
-function problemLines(): Content {
-  const { body, error } = statusFeed();
-  if (state.gone) {
-    return h(
-      "li.empty",
-      null,
-      "What needs attention is not known while the broker does not answer.",
-    );
-  }
-  if (error || !body) return h("li.empty", null, error ? errorText(error) : "Reading…");
-  if (body.problems.length === 0) return h("li.well", null, "Nothing needs attention.");
-  return body.problems.map((problem) => {
-    const { kind, subject, severity, text } = problem;
-    return h(
-      "li",
-      { key: kind + subject },
-      h(
-        "a",
-        // The command in this text must be selectable, which a link's text is not.
-        kind === "missing_database" ? null : { href: `#${withQuery(...remedyOf(problem))}` },
-        badge(severity, severity === "critical" ? "bad" : "warn"),
-        h("span", null, text),
-      ),
-      kind === "edits_file" && copyButtons(),
-      kind === "delayed_deletion" && deleteNowButton(problem),
-    );
-  });
-}
-
 export function overviewView(): Content {
-  const { alerts_by_rule: alerts, problems } = statusFeed().body ?? {};
   return [
-    firingAlerts(),
-    (state.gone || !alerts || problems?.length !== 0) && h(
-      "section",
-      { "aria-label": "Needs attention" },
-      (state.gone || statusFeed().body?.problems.length !== 0) &&
-        h("h2.title", null, "Needs attention"),
-      h("ul.panel", { id: "problems" }, problemLines()),
-    ),
+    alertsOfOverview(),
+    needsAttention(),
     pinnedPlots(),
     recentTopics(),
     plotSection([

@@ -302,7 +302,10 @@ paths:
                   id: {type: string}
                   version: {type: string}
                   uptime_ms: {type: number}
-                  problems: {type: array, items: {}}
+                  problems:
+                    description: "`alert_topics` has the `topic` of each of the broker's alerts that a problem can raise."
+                    type: array
+                    items: {}
                   alerts_by_rule:
                     description: For each rule that fires, the number of its alerts and the first of its list.
                     type: array

@@ -2,7 +2,7 @@ import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
 import type { DelayedDeletions } from "../broker/deletions/delayed_deletions.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
-import { topicLevelOf } from "../broker/topic_level.ts";
+import { ownTopicOf } from "../broker/topic_level.ts";
 import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
 import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Routes } from "../broker/routes.ts";
@@ -295,7 +295,7 @@ export class Alerts {
     const firing = new Set(watch.firing().map(({ topic }) => topic));
     for (const topic of this.#unnamed.keys()) if (!firing.has(topic)) this.#unnamed.delete(topic);
     for (const { kind, subject, text, namingText, atOnce, isOutage } of findings) {
-      const topic = `${kind}/${topicLevelOf(subject, true)}`;
+      const topic = ownTopicOf({ kind, subject });
       if (text && texts.get(topic) === undefined) {
         this.#unnamed.set(topic, text);
         if (isOutage) outages.add(topic);
@@ -445,7 +445,7 @@ export class Alerts {
     for (const [name, { lost }] of this.core.providers) {
       if (lost === undefined || watch === undefined) continue;
       const value = `Storage ${name} is lost, and the broker stops: ${lost}`;
-      const topic = `storage/${topicLevelOf(name, true)}`;
+      const topic = ownTopicOf({ kind: "storage", subject: name });
       watch.paused = false;
       watch.configure({ ...watch.terms, forMs: 0 });
       watch.report(watch.find({ topic }) ?? watch.add({ topic }), value, true);

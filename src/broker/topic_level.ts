@@ -28,6 +28,11 @@ export function topicLevelOf(name: string, strict = false): string {
   return `%sha256-${createHash("sha256").update(name).digest("hex")}`;
 }
 
+/** Returns the `topic` of one of the broker's own alerts. */
+export function ownTopicOf({ kind, subject }: { kind: string; subject: string }): string {
+  return `${kind}/${topicLevelOf(subject, true)}`;
+}
+
 function escaped(character: string): string {
   return "%" + character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");
 }

@@ -11,7 +11,14 @@ import { fleetWarnings } from "./fleet/states.ts";
 import { lacksConsumer, lacksWorker, type LossCount, readerLosses } from "./losses.ts";
 import { isLately } from "./recent_counts.ts";
 import type { AmqpView } from "./views.ts";
-import { type Problem, type ProblemWarning, warning } from "../platform/problem.ts";
+import { ownTopicOf } from "../broker/topic_level.ts";
+import {
+  alertNameOf,
+  becomesAlert,
+  type Problem,
+  type ProblemWarning,
+  warning,
+} from "../platform/problem.ts";
 import { some } from "../platform/text/some.ts";
 import { visible } from "../platform/text/visible.ts";
 import type { OperationsCore } from "./core.ts";
@@ -50,15 +57,23 @@ export async function needsAttention(
   showsAcl: boolean,
 ) {
   const all = (await allProblems(dashboard, await dashboard.stats(), namesClients))
-    .map(({ kind, severity, subject, text, namingText, aclText }) => (
-      { kind, severity, subject, text: showsAcl && aclText || namesClients && namingText || text }
-    ))
+    .map((problem) => {
+      const { kind, severity, subject, text, namingText, aclText, isFirstLimit } = problem;
+      return {
+        ...{ kind, severity, subject },
+        text: showsAcl && aclText || namesClients && namingText || text,
+        is_first_limit: isFirstLimit,
+        alert_topics: becomesAlert(problem) ? [ownTopicOf(alertNameOf(problem))] : undefined,
+      };
+    })
     .sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
     // No other list has the delayed deletions, and a mistake could hide among the intended ones.
     if (same.length <= MOST_OF_A_KIND + 1 || same[0].kind === "delayed_deletion") return same;
     const text = `… and ${some(same.length - MOST_OF_A_KIND, "other")} like these`;
-    return [...same.slice(0, MOST_OF_A_KIND), { ...same[0], subject: "", text }];
+    const topics = same.slice(MOST_OF_A_KIND).flatMap((each) => each.alert_topics ?? []);
+    const others = { ...same[0], subject: "", text, alert_topics: topics };
+    return [...same.slice(0, MOST_OF_A_KIND), others];
   });
 }
 

@@ -37,6 +37,8 @@ interface ProblemBase extends ProblemName {
     /** Is to that `text` what the problem's `namingText` is to its own. */
     readonly namingText?: string;
   };
+  /** True for a delayed deletion by the first limit that its data has had. The page folds these. */
+  readonly isFirstLimit?: true;
   /** A more exact kind for a gateway's report, from which the centre takes its words. */
   readonly reportedAs?: string;
 }
@@ -69,4 +71,13 @@ export function warning(kind: string, subject: string, text: string): ProblemWar
 
 export function doubt(kind: string, subject: string, text?: string): Doubt {
   return { kind, severity: "unknown", subject, text };
+}
+
+export function becomesAlert({ severity, alert }: Problem | Doubt): boolean {
+  return severity !== "warning" || alert !== undefined;
+}
+
+export function alertNameOf(problem: Problem | Doubt): ProblemName {
+  const { kind, subject } = { ...problem, ...problem.alert };
+  return { kind, subject: subject || "process" };
 }

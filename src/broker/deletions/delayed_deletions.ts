@@ -30,6 +30,11 @@ export interface DelayedDeletion {
   /** True if a reload cannot take the change back. */
   readonly needsRestart?: boolean;
   /**
+   * Names the keys of retention that delete, if the data had no such limit before. There may then be no
+   * change to take back, as after an import into a new table.
+   */
+  firstLimits?(): string | undefined;
+  /**
    * Completes "A changed configuration will delete", without topics. Undefined while nothing would be
    * deleted, and there is then no problem. It must not use storage.
    */
@@ -58,13 +63,22 @@ const BECAUSE = {
   switched_off: "delay_deletions is off",
 } satisfies Record<WaitEnd, string>;
 
+function earlyText(deletion: DelayedDeletion, what: string): string {
+  const keys = deletion.firstLimits?.();
+  const [cause, cure] = keys
+    ? ["retention", `To keep older data, make room and raise ${keys}`]
+    : ["a changed configuration", "If the change was a mistake, take it back"];
+  return `Storage was nearly full, so ${cause} began to delete ${what}, without waiting for a day. ` +
+    `${cure}. What is deleted can only come from a backup`;
+}
+
 export class DelayedDeletions {
   readonly #waits = new Map<string, RunningWait>();
   readonly #watches = new Map<Provider, RoomWatch>();
   /** What the last wait of each subject has deleted, and why. */
   readonly #outcomes = new Map<string, string>();
   /** What was deleted early for lack of room, and at which monotonic time. */
-  readonly #early = new Map<string, { readonly what: string; readonly at: number }>();
+  readonly #early = new Map<string, { readonly text: string; readonly at: number }>();
   #stopped = false;
 
   constructor(private readonly context: Context, private storage: StorageConfiguration) {}
@@ -146,16 +160,16 @@ export class DelayedDeletions {
       const left = leftMs > HOUR_MS
         ? counted(Math.round(leftMs / HOUR_MS), "hour")
         : counted(Math.max(1, Math.ceil(leftMs / 60_000)), "minute");
-      const text = `A changed configuration will delete ${what}. That happens in ${left} of ` +
-        "running, or sooner if storage fills up. To keep them, take the change back" +
+      const keys = deletion.firstLimits?.();
+      const text = `${keys ? "Retention" : "A changed configuration"} will delete ${what}. ` +
+        `That happens in ${left} of running, or sooner if storage fills up. To keep them, ` +
+        (keys ? `raise ${keys}` : "take the change back") +
         (deletion.needsRestart ? " and restart the broker" : "");
-      yield { ...warning("delayed_deletion", subject, text), alert: {} };
+      const problem = warning("delayed_deletion", subject, text);
+      yield { ...problem, alert: {}, ...keys && { isFirstLimit: true } };
     }
-    for (const [subject, { what, at }] of this.#early) {
+    for (const [subject, { text, at }] of this.#early) {
       if (this.context.clock.monotonic() - at >= EARLY_SHOWN_MS) continue;
-      const text = `Storage was nearly full, so a changed configuration began to delete ${what}, ` +
-        "without waiting for a day. If the change was a mistake, take it back. " +
-        "What is deleted can only come from a backup";
       yield { ...warning("early_deletion", subject, text), alert: { atOnce: true } };
     }
   }
@@ -217,7 +231,7 @@ export class DelayedDeletions {
     this.cancel(subject);
     if (deletes) this.#outcomes.set(subject, `is deleting ${deletes}, because ${BECAUSE[cause]}`);
     if (cause === "room" && deletes !== undefined) {
-      this.#early.set(subject, { what: deletes, at: clock.monotonic() });
+      this.#early.set(subject, { text: earlyText(deletion, deletes), at: clock.monotonic() });
       log.warn("storage is nearly full, so a deletion waits no longer", { subject, deletes });
     } else log.info("a deletion waits no longer", { subject, cause });
     return deletion.end();

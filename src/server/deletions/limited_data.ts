@@ -60,6 +60,8 @@ export interface LimitedData {
   readonly unopened?: StoreSpec;
   /** Names what a limit deletes, such as "records of channel events". */
   things(limit: LimitName): string;
+  /** Names the key that sets a limit, if it is not the usual one. */
+  keyFor?(usual: string): string;
   /** Returns true if something that this period deletes has its time in the span. */
   has(span: SearchedTimes, limit: LimitName): Promise<boolean>;
   /** Estimates the room of what this period deletes before `to`, up to about `ENOUGH_BYTES`. */
@@ -124,6 +126,7 @@ function ofLog(channel: LimitedLog, provider: Provider): LimitedData {
     wanted: { retentionPeriodMs, retentionBytes },
     things: () =>
       deadLetterOf ? `dead letters of queue ${deadLetterOf}` : `records of channel ${name}`,
+    keyFor: (usual) => deadLetterOf ? `dlq_${usual}` : usual,
     // A log is deleted from its start, so its first record decides.
     async has({ from = 0, to = Infinity }) {
       if (store().floor() === store().next()) return false;
@@ -161,6 +164,7 @@ function* ofBuffers(
       ...ofLog({ name, ...bufferLimits(sharing) }, provider),
       subject: subjectOf("buffer", name),
       things: () => `unsent messages of bridge ${bridge}`,
+      keyFor: () => "keep",
       unopened: { channel: name, kind: "append" },
     };
   }

@@ -19,7 +19,7 @@ import { OPERATIONS_NOTES } from "../../storage/notes/rows.ts";
 import { hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import { LossForecast } from "./forecast.ts";
 import { type LimitedData, limitedDataOf, newestValue } from "./limited_data.ts";
-import { lossInWords, narrowed, widened } from "./limits.ts";
+import { keyOf, lossInWords, narrowed, widened } from "./limits.ts";
 import { StoredLimits } from "./stored_limits.ts";
 
 /** A database that takes no writes must not hold up a start or a reload. */
@@ -157,6 +157,10 @@ export class RetentionChanges {
       provider,
       loses: () =>
         names.filter(loses).map((name) => lossInWords(data, name)).join(", and ") || undefined,
+      firstLimits: () =>
+        names.filter(loses).every((name) => applied[name] === undefined)
+          ? names.filter(loses).map((name) => keyOf(data, name)).join(" and ")
+          : undefined,
       frees: this.#forecast.weigher(data, names),
       room: () => data.room?.(applied),
       checkpoint: async (leftMs) => {

@@ -6,7 +6,13 @@ import type { Ingest } from "../../ingest/ingest.ts";
 import type { Scrape } from "../../operations/stats.ts";
 import { currentValue } from "../../operations/topics/current_value.ts";
 import type { Family } from "../../platform/exposition.ts";
-import { type Doubt, type Problem, warning } from "../../platform/problem.ts";
+import {
+  alertNameOf,
+  becomesAlert,
+  type Doubt,
+  type Problem,
+  warning,
+} from "../../platform/problem.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 
 /** How often the broker is examined while all is well, and while something is wrong. */
@@ -72,17 +78,11 @@ export class AlertService {
 
   #examineIn(delayMs: number): void {
     const examine = () => {
-      const findings = this.sources.problems()
-        .filter(({ severity, alert }) => severity !== "warning" || alert !== undefined)
-        .map(({ kind, subject, text, namingText, alert }) => (
-          {
-            kind,
-            subject: subject || "process",
-            text,
-            namingText: alert && "text" in alert ? undefined : namingText,
-            ...alert,
-          }
-        ));
+      const findings = this.sources.problems().filter(becomesAlert).map((problem) => {
+        const { text, alert } = problem;
+        const namingText = alert && "text" in alert ? undefined : problem.namingText;
+        return { text, namingText, ...alert, ...alertNameOf(problem) };
+      });
       this.alerts.found(findings);
       this.#examineIn(findings.some(({ text }) => text) ? EXAMINE_MS.wrong : EXAMINE_MS.well);
     };

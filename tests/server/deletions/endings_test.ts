@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DAY, MINUTE, SECOND } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
+import { withOldImports } from "./imported.ts";
 import { RetentionSite } from "./site.ts";
 
 const keeping = (period) => ({
@@ -83,4 +84,31 @@ Deno.test("the problem asks for a restart if a reload cannot take the change bac
   assert.match(`${await site.problems("delayed_deletion")}`, /take the change back and restart/);
   await site.restart();
   assert.deepEqual(site.waiting, []);
+});
+
+for (const hasRun of [false, true]) {
+  Deno.test(`an import into a new table is told to raise its retention (has run: ${hasRun})`, async () => {
+    await using site = await withOldImports(["climate"], hasRun);
+    const advice =
+      /^warning: Retention will delete the rows of table climate .* raise retention_period$/;
+    assert.match(`${await site.problems("delayed_deletion")}`, advice);
+    await site.restart();
+    assert.match(`${await site.problems("delayed_deletion")}`, advice);
+    const route =
+      "{filter: climate/+, table: climate, columns: {temp: REAL}, retention_period: 99d}";
+    await site.reload({ ingest: `routes: [${route}]` });
+    assert.deepEqual(await site.problems("delayed_deletion"), []);
+  });
+}
+
+Deno.test("the first limit of dead letters is named by its own key", async () => {
+  await using site = new RetentionSite({}, false);
+  site.configure(site.keeping("none"));
+  await site.start();
+  await site.fill();
+  await site.reload(site.keeping("30m"));
+  assert.match(
+    `${await site.problems("delayed_deletion")}`,
+    /queue jobs [^,]*,[^,]*, raise dlq_ret/,
+  );
 });
