@@ -8,6 +8,8 @@ export interface Painter {
   box(colour: string, left: number, top: number, width: number, height: number): void;
   /** Draws a box with slanted stripes. */
   hatch(colour: string, left: number, top: number, width: number, height: number): void;
+  /** Tints stretches of the whole height. It is no darker where they overlap. */
+  shade(colour: string, stretches: readonly (readonly [left: number, width: number])[]): void;
   dot(colour: string, x: number, y: number): void;
   /** Draws a triangle at the upper or lower edge, which points beyond it. */
   pointer(colour: string, x: number, isUp: boolean): void;
@@ -56,6 +58,13 @@ export function paint(plot: uPlot, draw?: (painter: Painter) => void): void {
         }
       });
       ctx.restore();
+    },
+    shade(name, stretches) {
+      ctx.globalAlpha = 0.16;
+      fill(name, (path) => {
+        for (const [left, width] of stretches) path.rect(left, 0, width, bbox.height / ratio);
+      });
+      ctx.globalAlpha = 1;
     },
     dot: (name, x, y) => fill(name, (path) => path.arc(x, y, 2.5, 0, 2 * Math.PI)),
     pointer: (name, x, isUp) =>

@@ -1,28 +1,12 @@
 // Plots the value of an alert rule, with its limits as lines.
 import { chart, type Curve } from "../chart.ts";
 import { type Content, h } from "../dom.ts";
+import { withLimits } from "./alert_marks.ts";
 import { chartsOf, sourceFeed } from "./panel.ts";
 import type { Plot, PlotSource } from "./plot.ts";
 
-const DASH_PIXELS = 6;
-
 /** A chart is drawn again for each new curve, so the last one is kept. */
 let last: { readonly plain: Curve; readonly limits: string; readonly curve: Curve } | undefined;
-
-function withLimits(curve: Curve, limits: readonly number[]): Curve {
-  const ends = [...limits, curve.extent!.min, curve.extent!.max];
-  return {
-    ...curve,
-    extent: { min: Math.min(...ends), max: Math.max(...ends) },
-    paint(painter) {
-      const { x, y, box } = painter;
-      curve.paint?.(painter);
-      for (let left = 0; left < x(curve.to); left += 2 * DASH_PIXELS) {
-        for (const limit of limits) box("bad", left, y(limit) - 1, DASH_PIXELS, 2);
-      }
-    },
-  };
-}
 
 export function limitPlot(source: PlotSource, limits: readonly number[]): Content {
   const plot: Plot = { from: "-7d", sources: [{ ...source, kind: "measurement" }] };

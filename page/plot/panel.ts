@@ -5,6 +5,7 @@ import { type Content, h } from "../dom.ts";
 import { inHeadline, inLegend } from "../figures.ts";
 import { change, computed, type Feed, state } from "../state.ts";
 import { waiting } from "../table.ts";
+import { withAlertMarks } from "./alert_marks.ts";
 import { barsPicture } from "./bars.ts";
 import { setRange } from "./controls.ts";
 import { linesPicture } from "./lines.ts";
@@ -193,7 +194,8 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
   ];
   const hasLegend = lines.length > 1 || plot.sources.length > 1;
   const zoom = isLarge && !isLive ? setRange : undefined;
-  const canvas = chart(`${fields} over time`, curve, {
+  const marked = withAlertMarks(curve, drawn);
+  const canvas = chart(`${fields} over time`, marked.curve, {
     point: (time) => change({ pointedAt: time }),
     zoom,
   }, at);
@@ -246,6 +248,7 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
           }, entry(line))
         ),
       ),
+    marked.key,
     note && h("p.about", null, note),
     isLarge && below,
   );

@@ -40,7 +40,7 @@ function problemsOf(rule: string): Content {
 function activityOf({ name, rule }: SavedRule): Content {
   const status = alertsStatusFeed().body?.rules.find((each) => each.name === name);
   if (!status || status.devices === null) return h("p.quiet", null, "Counting its devices…");
-  const { devices, firing, last_reading: last, is_received, listed } = status;
+  const { devices, firing, muted, last_reading: last, is_received, listed } = status;
   // A state is often sent only when it changes.
   const isStale = (last: string | null) =>
     last === null || (rule.equals ?? rule.not_equals) === undefined &&
@@ -50,6 +50,7 @@ function activityOf({ name, rule }: SavedRule): Content {
     null,
     badge(`watches ${some(devices, "device")}`, devices === 0 && "warn"),
     badge(`${exact(firing)} firing`, firing > 0 && "bad"),
+    !!muted && badge(`${exact(muted)} muted`),
     h(
       "span.badge",
       { class: isStale(last) && "warn" },
