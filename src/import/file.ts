@@ -43,6 +43,11 @@ export class ImportFile {
     return hash.digest("hex");
   }
 
+  async start(): Promise<Buffer> {
+    for await (const chunk of this.#chunks()) return chunk;
+    return Buffer.alloc(0);
+  }
+
   async sample(): Promise<string[]> {
     const sample: string[] = [];
     for await (const lines of this.lines()) {

@@ -22,6 +22,7 @@ import { CsvLines } from "./csv.ts";
 import { Documents } from "./documents.ts";
 import type { ImportFile } from "./file.ts";
 import { headingsOfPoints, isLineProtocol, LINE_PROTOCOL } from "./line_protocol.ts";
+import { otherFormatFault } from "./other_formats.ts";
 import { EarlierPasses } from "./passes.ts";
 import { headingText, rowText } from "./preview.ts";
 import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
@@ -69,6 +70,16 @@ export class TableImport {
     this.#flags = flags;
     const sample = await this.file.sample();
     if (sample.length === 0) throw new ImportStopped("it is empty");
+    try {
+      await this.#chooseFormat(sample, flags);
+    } catch (error) {
+      const fault = error instanceof ImportStopped &&
+        otherFormatFault(await this.file.start(), sample);
+      throw fault ? new ImportStopped(fault) : error;
+    }
+  }
+
+  async #chooseFormat(sample: readonly string[], flags: ImportFlags): Promise<void> {
     const filters = this.#filters;
     const { file, report: { remark } } = this;
     const isInflux = this.routes.every(({ payload }) => payload === "influx");

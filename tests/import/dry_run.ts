@@ -1,5 +1,6 @@
 /** Reads a file through a dry run in this process. */
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { ImportFile } from "../../src/import/file.ts";
 import { TableImport } from "../../src/import/import.ts";
@@ -12,7 +13,7 @@ export const HALL = ["--topic=home/hall", "--time-zone=UTC"];
 export const BERLIN = ["--topic=home/hall", "--time-zone=Europe/Berlin"];
 
 export async function read(
-  lines: string[],
+  lines: string[] | Uint8Array,
   flags = HALL,
   columns = "temp: REAL",
   keys = "",
@@ -33,7 +34,7 @@ export async function read(
   }(table, ["home/+"], Date.now(), (text) => said.push(text), () => {});
   const path = Deno.makeTempFileSync();
   try {
-    Deno.writeTextFileSync(path, `${lines.join("\n")}\n`);
+    writeFileSync(path, Array.isArray(lines) ? `${lines.join("\n")}\n` : lines);
     const work = new version.TableImport(new version.ImportFile(path), table, routes, report);
     await work.examine(command.flags);
     await work.dryRun((text) => said.push(text));
