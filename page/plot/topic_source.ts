@@ -168,13 +168,22 @@ async function fromRows(source: PlotSource, range: PlotRange): Promise<SourceDat
   };
 }
 
-export interface TopicFields {
-  readonly messages: number;
-  readonly message: { readonly at: string } | null;
+export interface MessageFields {
   readonly numbers: readonly [name: string, value: number][];
   readonly states: readonly [name: string, value: string][];
   /** The numbers that were sent as text, which may be identifiers such as `007`. */
   readonly quoted: readonly [name: string, value: string][];
+}
+
+export interface TopicFields extends MessageFields {
+  readonly messages: number;
+  readonly message: { readonly at: string } | null;
+  /** The messages before the last that have further fields, newest first. */
+  readonly earlier: readonly (MessageFields & { readonly messages: number; readonly at: string })[];
+}
+
+export function valuesOf({ numbers, states, quoted }: MessageFields): Map<string, PayloadValue> {
+  return new Map<string, PayloadValue>([...numbers, ...states, ...quoted]);
 }
 
 const seen = new Map<string, (MessageValues & { count: number })[]>();
@@ -183,9 +192,12 @@ async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceDat
   const { topic = "", field } = source;
   const last = await askInTime<TopicFields>(lastMessageRoute(topic));
   const messages = seen.get(topic)?.slice(-MOST_LIVE_POINTS) ?? [];
-  if (last.message && messages.at(-1)?.count !== last.messages) {
-    const values = new Map<string, PayloadValue>([...last.numbers, ...last.states, ...last.quoted]);
-    messages.push({ count: last.messages, at: Date.parse(last.message.at), values });
+  const count = messages.at(-1)?.count ?? -1;
+  if (last.message && count !== last.messages) {
+    const between = last.earlier.filter((each) => each.messages > count).reverse();
+    for (const each of [...between, { ...last, at: last.message.at }]) {
+      messages.push({ count: each.messages, at: Date.parse(each.at), values: valuesOf(each) });
+    }
   }
   seen.delete(topic);
   if (seen.set(topic, messages).size > MOST_LIVE_TOPICS) seen.delete(seen.keys().next().value!);

@@ -6,7 +6,11 @@ import {
   measuredFirst,
   soundsLikeState,
 } from "../../src/operations/topics/measurements.ts";
-import { isSameField, isStateValue, visitValues } from "../../src/operations/topics/values.ts";
+import {
+  isSameField,
+  isStateValue,
+  type PayloadValue,
+} from "../../src/operations/topics/values.ts";
 import { code, errorText } from "../closed.ts";
 import {
   actionButton,
@@ -17,14 +21,13 @@ import {
   SPREADSHEET,
 } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
-import { isRemoved, isSavedTable, maySave } from "../edits.ts";
+import { isRemoved, maySave } from "../edits.ts";
 import { bytes, exact, fullTime, localZone, type Payload, payloadText } from "../figures.ts";
 import {
   isNumber,
   type OpenTable,
   openTable,
   plottable,
-  type StoredRows,
   tableFeed,
   timeChoice,
 } from "../open_table.ts";
@@ -35,6 +38,7 @@ import { type PlotSource, rangeIn, rangeQuery, sourceIn } from "../plot/plot.ts"
 import { plotSectionOf } from "../plot/section.ts";
 import { singleValuePlot } from "../plot/single_value.ts";
 import type { TopicFields } from "../plot/topic_source.ts";
+import { fieldsFrom, fieldsOfRows, recentFields } from "../recent_fields.ts";
 import { storedRows } from "../rows.ts";
 import { feed, phone, place, setQuery, withQuery } from "../state.ts";
 import { olderSource, placesToEmpty, reachesFurther } from "../stored_places.ts";
@@ -120,7 +124,7 @@ function statesOf({ states }: Topic) {
   return states.filter(([, value]) => isStateValue(value));
 }
 
-/** Returns the fields of the last message that are worth a button, and the other texts and times. */
+/** Returns the fields that are worth a button, and the other texts and times. */
 function fieldsOf(topic: Topic): [fields: string[], others: string[]] {
   const { numbers, message } = topic;
   const texts = statesOf(topic).map(([name]) => name);
@@ -133,6 +137,11 @@ function fieldsOf(topic: Topic): [fields: string[], others: string[]] {
     [...fields].sort(measuredFirst),
     [...texts, ...names].filter((name) => !fields.has(name)),
   ];
+}
+
+/** @param ofRows the fields of the topic's rows */
+function withRecentFields(last: Topic, ofRows?: Map<string, PayloadValue>): Topic {
+  return { ...last, ...recentFields(last, ofRows) };
 }
 
 /** Plots a field from the topic's channel, or else live. */
@@ -166,7 +175,7 @@ interface OlderPlot {
 
 let opened: { topic: string; field?: string } | undefined;
 
-/** Returns the column that stores a field of the last message. */
+/** Returns the column that stores a field. */
 function columnOf({ columns }: OpenTable, topic: Topic, field: string): string | undefined {
   const isState = statesOf(topic).some(([name]) => name === field);
   return columns.find((column) =>
@@ -175,7 +184,7 @@ function columnOf({ columns }: OpenTable, topic: Topic, field: string): string |
   )?.name;
 }
 
-/** Returns the field of the last message that a column stores, with its value. */
+/** Returns the field that a column stores, with its value. */
 function fieldBehind(topic: Topic, open: OpenTable, column: string) {
   return [...statesOf(topic), ...topic.numbers].find(([name]) =>
     columnOf(open, topic, name) === column
@@ -208,7 +217,8 @@ function olderPlot(
 }
 
 /** Plots the topic's single value, or a key beside it that the table has no column for. */
-function valuePlot(topic: Topic, open: OpenTable, chosen: PlotSource, footer: Content): Content {
+function valuePlot(last: Topic, open: OpenTable, chosen: PlotSource, footer: Content): Content {
+  const topic = withRecentFields(last, fieldsOfRows(last.topic, open));
   const { key } = open.single!;
   const source = topic.channel_type === "append" ? "channel" : "live";
   const others = fieldsOf(topic).flat().filter((name) => name !== key && !isLabel(name));
@@ -219,7 +229,7 @@ function valuePlot(topic: Topic, open: OpenTable, chosen: PlotSource, footer: Co
       ? ownPlot(topic, chosen, undefined, choice)
       : plotSectionOf({ ...chosen, table: open.table, source: "rows" }, () => choice);
   }
-  const value = [...statesOf(topic), ...topic.numbers].find(([name]) => name === key)?.[1];
+  const value = [...statesOf(last), ...last.numbers].find(([name]) => name === key)?.[1];
   const current = value === undefined ? undefined : { value, source } as const;
   const older = olderPlot(topic, open.table, key, chosen);
   return singleValuePlot(open, chosen, { current, choice, footer, ...older });
@@ -249,7 +259,7 @@ function columnsFor({ tables }: Topic, field: string) {
 
 /**
  * Plots the field behind a column from the topic's channel or live, for a topic without rows.
- * Returns undefined if the last message lacks the field, or if a rollup has its history.
+ * Returns undefined if no recent message has the field, or if a rollup has its history.
  */
 function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Content {
   const [field, lastValue] = fieldBehind(topic, open, stored.field) ?? [];
@@ -273,43 +283,26 @@ function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Cont
   );
 }
 
-/** Returns the fields of numbers in the newest rows that a saved table has decoded or split. */
-function numbersOfRows({ topic }: Topic, { table, route, columns }: OpenTable): string[] {
-  if (!isSavedTable(table)) return [];
-  const asked = withQuery(route, { topic, limit: 20, _long_docs: "start" });
-  const names = new Set<string>();
-  for (
-    const { doc, received_at } of feed<StoredRows>(asked, asked, { everyMs: 15_000 }).body?.rows ??
-      []
-  ) {
-    visitValues(doc, (name, value) => {
-      if (typeof value === "number" && !isTimeOfReceipt(value, Date.parse(received_at))) {
-        names.add(name);
-      }
-    });
-  }
-  return [...names].filter((name) =>
-    !name.startsWith("_") && !columns.some(({ path }) => path && isSameField(path.join("."), name))
-  ).sort(measuredFirst);
-}
-
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
-function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHistory {
-  const isStored = topic.channel_type === "append";
+function tablePlot(last: Topic, open: OpenTable, chosen: PlotSource): TopicHistory {
+  const sent = withRecentFields(last);
+  const isStored = last.channel_type === "append";
   if (isStored && chosen.source === "channel") {
-    return { plot: ownPlot(topic, chosen, sourceLink(`Plot the table ${open.table}`, "table")) };
+    return { plot: ownPlot(sent, chosen, sourceLink(`Plot the table ${open.table}`, "table")) };
   }
   const footer = isStored &&
-    sourceLink(`Plot the records of the channel ${topic.channel}`, "channel");
-  if (open.single) return { plot: valuePlot(topic, open, chosen, footer) };
+    sourceLink(`Plot the records of the channel ${last.channel}`, "channel");
+  if (open.single) return { plot: valuePlot(last, open, chosen, footer) };
+  const ofRows = fieldsOfRows(last.topic, open);
+  const topic = withRecentFields(last, ofRows);
   const found = plottable(open);
   if (!found) return { plot: h("div.panel.large.unknown", null, waiting({})) };
   // A table with a row for each item of a message names its numbers in another way.
   const hasRowPerMessage = open.items.length === 0 ||
-    fieldsOf(topic).flat().some((field) => open.items.includes(field));
-  const offered = hasRowPerMessage && !(open.sparkplug && isSavedTable(open.table))
-    ? fieldsOf(topic)
-    : [numbersOfRows(topic, open), []];
+    fieldsOf(sent).flat().some((field) => open.items.includes(field));
+  const offered = fieldsOf(
+    hasRowPerMessage && !open.sparkplug ? topic : { ...last, ...fieldsFrom(ofRows) },
+  );
   const [own, ownTexts] = offered.map((fields) =>
     fields.filter((field) => !isLabel(field) && !columnOf(open, topic, field))
   );
@@ -379,13 +372,17 @@ function tableOf({ tables, message }: Topic, chosen: PlotSource): string | undef
 function historyOf(topic: Topic): TopicHistory {
   const chosen = sourceIn(place().query);
   const name = tableOf(topic, chosen);
-  if (name === undefined) return { plot: ownPlot(topic, chosen) };
+  if (name === undefined) return { plot: ownPlot(withRecentFields(topic), chosen) };
   const { table, error } = tableFeed(name);
   const open = table && openTable(table, chosen);
   const failure = error ?? open?.last.error;
   if (failure) {
     return {
-      plot: ownPlot(topic, chosen, h("p.about", null, `Table ${name}: `, errorText(failure))),
+      plot: ownPlot(
+        withRecentFields(topic),
+        chosen,
+        h("p.about", null, `Table ${name}: `, errorText(failure)),
+      ),
     };
   }
   if (!open) return { plot: h("div.panel.large.unknown", null, waiting({})) };

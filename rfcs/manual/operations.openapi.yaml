@@ -545,6 +545,7 @@ paths:
                   message: {}
                   numbers: {type: array, items: {}}
                   states: {type: array, items: {}, description: The fields that are short texts or booleans.}
+                  earlier: {type: array, items: {}, description: "The time, count, numbers and states of each message that came while the topic was open and has a field that no later one has."}
                   first_to_plot: {type: [string, "null"]}
                   took_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}

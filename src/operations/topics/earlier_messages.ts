@@ -1,4 +1,4 @@
-/** Samples the messages of the topic that an operator is viewing, for the suggested table. */
+/** Samples the messages of the topic that an operator is viewing, for its fields and its table. */
 
 /** So many of the newest messages are kept. Copying no more in a second keeps publishes cheap. */
 const MOST_RECENT = 20;
@@ -17,6 +17,8 @@ export interface EarlierMessage {
   readonly payload: Uint8Array;
   /** The monotonic time in seconds. */
   readonly at: number;
+  /** The count of the topic's messages up to this one. */
+  readonly messages: number;
 }
 
 /** The result is small enough to be stored without an allocation. */
@@ -30,13 +32,13 @@ export class EarlierMessages {
   #second = -Infinity;
   #inSecond = 0;
 
-  add({ topic, payload, at }: EarlierMessage): void {
+  add({ topic, payload, at, messages }: EarlierMessage): void {
     if (at !== this.#second) this.#inSecond = 0;
     this.#second = at;
     const isNewKind = this.#kinds < MOST_KINDS && this.#hasNewKey(payload);
     if (isNewKind) this.#kinds++;
     else if (++this.#inSecond > MOST_RECENT) return;
-    this.messages = [{ topic, payload: payload.slice(), at, isNewKind }, ...this.messages]
+    this.messages = [{ topic, payload: payload.slice(), at, messages, isNewKind }, ...this.messages]
       .filter((each, i) => i < MOST_RECENT || each.isNewKind);
   }
 

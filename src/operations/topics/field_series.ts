@@ -1,8 +1,7 @@
 /** Collects the values of one field of a channel's records for a plot, in limited memory. */
-import { LONGEST_STATE } from "./fields.ts";
 import { StateRuns } from "./state_runs.ts";
 import { Thinning } from "./thinning.ts";
-import { numberOf, type PayloadValue } from "./values.ts";
+import { LONGEST_STATE, numberOf, type PayloadValue } from "./values.ts";
 
 /** So many times of the newest values show whether the next one is overdue. */
 const LAST_TIMES = 32;

@@ -3,7 +3,14 @@ import { TooManyRows } from "../../ingest/payloads/decoded.ts";
 import { decodeInflux } from "../../ingest/payloads/influx.ts";
 import { documentOf } from "../../storage/tables/document.ts";
 import { isTimeOfReceipt } from "./measurements.ts";
-import { isStateValue, numberOf, type PayloadValue, visitValues } from "./values.ts";
+import {
+  isListItem,
+  isStateValue,
+  LONGEST_STATE,
+  numberOf,
+  type PayloadValue,
+  visitValues,
+} from "./values.ts";
 
 /** Parsing a larger payload would delay publishes. */
 const LONGEST_PARSED_BYTES = 256 * 1024;
@@ -63,25 +70,27 @@ export function visitFields(
   }
 }
 
-export function valuesIn(payload: Uint8Array): Map<string, PayloadValue> {
-  const values = new Map<string, PayloadValue>();
-  visitFields(payload, (name, value) => {
-    if (values.size < MOST_FIELDS) values.set(name, value);
+/** Lists have a limit of their own, so that a long one does not hide the fields after it. */
+function fieldsIn<T>(payload: Uint8Array, read: (value: PayloadValue) => T | undefined) {
+  const fields = new Map<string, T>();
+  const counts = { named: 0, items: 0 };
+  visitFields(payload, (name, sent) => {
+    const kind = isListItem(name) ? "items" : "named";
+    const value = counts[kind] < MOST_FIELDS ? read(sent) : undefined;
+    if (value === undefined) return;
+    if (!fields.has(name)) counts[kind]++;
+    fields.set(name, value);
   });
-  return values;
+  return fields;
+}
+
+export function valuesIn(payload: Uint8Array): Map<string, PayloadValue> {
+  return fieldsIn(payload, (value) => value);
 }
 
 export function numbersIn(payload: Uint8Array): Map<string, number> {
-  const numbers = new Map<string, number>();
-  visitFields(payload, (name, value) => {
-    const number = numberOf(value);
-    if (number !== undefined && numbers.size < MOST_FIELDS) numbers.set(name, number);
-  });
-  return numbers;
+  return fieldsIn(payload, numberOf);
 }
-
-/** The text of a state is cut after this many characters. */
-export const LONGEST_STATE = 64;
 
 /** Programs read a number that ends in NUL among the states, and find no column for it in a CSV file. */
 const hasNul = (value: PayloadValue) => typeof value === "string" && value.includes("\0");
@@ -99,12 +108,22 @@ export function csvColumnsIn(payload: Uint8Array): string[] {
 
 /** Returns the fields that are short texts or booleans. */
 export function statesIn(payload: Uint8Array): Map<string, string> {
-  const states = new Map<string, string>();
-  visitFields(payload, (name, value) => {
+  return fieldsIn(payload, (value) => {
     const isState = (isStateValue(value) || hasNul(value)) && String(value).length <= LONGEST_STATE;
-    if (isState && states.size < MOST_FIELDS) states.set(name, String(value));
+    return isState ? String(value) : undefined;
   });
-  return states;
+}
+
+/** Returns the fields of a payload as `messages/last` lists them. */
+export function listedFields(payload: Uint8Array) {
+  const numbers = numbersIn(payload);
+  return {
+    numbers: [...numbers],
+    states: [...statesIn(payload)],
+    quoted: [...valuesIn(payload)].filter(([name, value]) =>
+      typeof value === "string" && numbers.has(name)
+    ),
+  };
 }
 
 /** Returns the first field that is no time or id. Programs read `series` by this choice. */

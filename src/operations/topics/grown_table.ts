@@ -6,11 +6,12 @@ import { singleValueColumns } from "../../config/ingest/single_values.ts";
 import { lacksTime, RowValues } from "../../storage/tables/column_values.ts";
 import type { ReceivedPayload } from "./payload_layout.ts";
 import {
-  MOST_COLUMNS,
   numbered,
   pathText,
   suggestColumns,
   type SuggestedColumns,
+  type WantedField,
+  withinRoom,
 } from "./suggested_columns.ts";
 import { ROLLUP_DAYS } from "./suggestion.ts";
 import { isSameField } from "./values.ts";
@@ -25,7 +26,7 @@ export interface TableWish {
   readonly needsColumn: boolean;
   /** True if a removed table has no row of the topic, so that it must suit it as a new one would. */
   readonly isNewTopic?: boolean;
-  readonly field?: string;
+  readonly field?: WantedField;
   /** The paths that tell devices apart, if the user has chosen them. */
   readonly by?: readonly string[];
 }
@@ -109,12 +110,15 @@ export function grownTable(
   const mayGrow = hasTimeOf(route, found, wish) && !mixesDevices;
 
   const isChosen = ({ from }: { from: string }) =>
-    field === undefined ? needsColumn : isSameField(from, field);
+    field === undefined ? needsColumn : isSameField(from, field.name);
   const lacking = own.filter(({ from, type }) =>
     type !== "TIMESTAMP" && !had.some((column) => column.from === from)
   );
-  let room = MOST_COLUMNS - had.length - lacking.filter(isChosen).length;
-  const further = lacking.filter((column) => mayGrow && (isChosen(column) || room-- > 0));
+  const fitting = withinRoom(lacking.filter((it) => !isChosen(it)), [
+    ...had,
+    ...lacking.filter(isChosen),
+  ]);
+  const further = lacking.filter((column) => mayGrow && (isChosen(column) || fitting.has(column)));
   const columns = { ...route.columns };
   const isTaken = (name: string) =>
     Object.keys({ ...route.levels, ...columns })

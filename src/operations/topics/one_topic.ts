@@ -2,13 +2,13 @@
 import { Buffer } from "node:buffer";
 import { descriptionsOf } from "../../config/resolve/values.ts";
 import type { Configuration } from "../../config/configuration.ts";
-import type { Settings } from "../../config/settings.ts";
+import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { reserveForAnswer } from "../answer_memory.ts";
 import type { IngestStore } from "../../storage/contract/ingest.ts";
 import type { StoredRecord } from "../../storage/record.ts";
-import { topicFault } from "../../topics/filter.ts";
+import { matches, topicFault } from "../../topics/filter.ts";
 import {
   HttpError,
   type HttpRequest,
@@ -22,14 +22,14 @@ import { CSV_FORMATS, type CsvFormat, csvHeader, csvLine, csvTime } from "../tab
 import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
 import { deviceFields, lineName, MOST_DEVICES, POINTS_PER_DEVICE } from "./device_fields.ts";
+import type { EarlierMessage } from "./earlier_messages.ts";
 import { FieldSeries } from "./field_series.ts";
 import {
   csvColumnsIn,
   firstToPlot,
-  LONGEST_STATE,
+  listedFields,
   MOST_FIELDS,
   numbersIn,
-  statesIn,
   valuesIn,
   visitFields,
 } from "./fields.ts";
@@ -42,10 +42,11 @@ import { isLabel } from "./measurements.ts";
 import type { SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
 import { storedPlaces } from "./stored_places.ts";
+import type { WantedField } from "./suggested_columns.ts";
 import { SuggestionRequest } from "./suggestion_request.ts";
 import { suitingTables } from "./suiting_tables.ts";
-import { newestRow, type TableMessage } from "./table_messages.ts";
-import { numberOf, type PayloadValue } from "./values.ts";
+import { newestRow, rowsWithField, type TableMessage } from "./table_messages.ts";
+import { LONGEST_STATE, numberOf, type PayloadValue } from "./values.ts";
 import type { OperationsCore } from "../core.ts";
 
 const UTC = new Zone("UTC");
@@ -136,7 +137,7 @@ export class TopicRequest {
         return jsonResponse(200, await storedPlaces(broker, settings, storage, this.#topic, field));
       }
       const request = new SuggestionRequest(broker, seen, query, settings, storage, reads);
-      return jsonResponse(200, await request.answer(await this.#sample()));
+      return jsonResponse(200, await request.answer(await this.#sample(), await this.#wanted()));
     } finally {
       reservation.release();
     }
@@ -158,7 +159,7 @@ export class TopicRequest {
     const remembered = seen && {
       payload: seen.payload.slice(),
       bytes: seen.bytes,
-      atMs: this.#now - 1_000 * (this.seen.now - seen.at),
+      atMs: this.#wallMs(seen.at),
       qos: seen.qos,
       retain: seen.retain,
       publisher: seen.publisher,
@@ -181,7 +182,7 @@ export class TopicRequest {
       await currentValue(this.broker, this.#topic) !== undefined;
     let newest: TableMessage | undefined;
     for (const name of this.#tables().tables) {
-      const place = this.store?.tables.findIndex((table) => table.name === name) ?? -1;
+      const place = this.#placeOf(name);
       const row = place < 0 ? undefined : await newestRow(this.store!, place, this.#topic);
       if (row && row.atMs > (newest?.atMs ?? -Infinity)) newest = row;
     }
@@ -213,12 +214,13 @@ export class TopicRequest {
     // The page plots a message when the count changes. A count taken after the reads from storage
     // could include a newer message than `last`, which the page would then never plot.
     const messages = this.seen.topics.get(this.#topic)?.messages ?? 0;
+    const earlier = this.seen.earlier(this.#topic);
     const last = this.#asAsked(await this.#orFromTable(await this.#last()));
     const { kind } = this.broker.routes.route(this.#topic);
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
     const whole = last && last.payload.length === last.bytes ? last.payload : new Uint8Array();
-    const numbers = numbersIn(whole);
     const values = descriptionsOf(this.settings).covering(this.#topic);
+    const fields = listedFields(whole);
     return this.#withPayload(last, (message) => ({
       topic: this.#topic,
       channel: channel?.name ?? null,
@@ -230,15 +232,28 @@ export class TopicRequest {
       messages,
       kinds: this.seen.kinds(this.#topic),
       message,
-      numbers: [...numbers],
-      states: [...statesIn(whole)],
-      quoted: [...valuesIn(whole)].filter(([name, value]) =>
-        typeof value === "string" && numbers.has(name)
-      ),
       ...values.length > 0 && { values },
-      first_to_plot: firstToPlot(numbers, last?.atMs ?? this.#now) ?? null,
+      ...fields,
+      earlier: this.#withFurtherFields(earlier, whole),
+      first_to_plot: firstToPlot(new Map(fields.numbers), last?.atMs ?? this.#now) ?? null,
       took_ms: this.#since(began),
     }));
+  }
+
+  /** Lists the messages that have a field which no later one has. A poll may never see them as the last. */
+  #withFurtherFields(earlier: readonly EarlierMessage[], last: Uint8Array): object[] {
+    const names = new Set(valuesIn(last).keys());
+    const most = names.size + MOST_FIELDS;
+    return earlier.flatMap(({ payload, at, messages }) => {
+      const before = names.size;
+      if (before < most) { for (const name of valuesIn(payload).keys()) names.add(name); }
+      if (names.size === before) return [];
+      return { messages, at: new Date(this.#wallMs(at)), ...listedFields(payload) };
+    });
+  }
+
+  #wallMs(monotonicSeconds: number): number {
+    return this.#now - 1_000 * (this.seen.now - monotonicSeconds);
   }
 
   #tables(last?: ShownMessage) {
@@ -339,6 +354,24 @@ export class TopicRequest {
       },
       took_ms: this.#since(began),
     };
+  }
+
+  /** Returns the field that is to get a column, which only an earlier row may have. */
+  async #wanted(): Promise<WantedField | undefined> {
+    const name = this.request.query.get("field");
+    if (name === null) return undefined;
+    const routes = routesIn(this.settings).filter((it) => matches(it.text("filter")!, this.#topic));
+    const stored = [];
+    for (const [table, [route]] of routesByTable(routes)) {
+      const place = this.#placeOf(table);
+      const rows = place < 0 ? [] : await rowsWithField(this.store!, place, this.#topic, name);
+      stored.push({ payload: route.text("payload"), each: route.text("each"), rows });
+    }
+    return { name, stored };
+  }
+
+  #placeOf(table: string): number {
+    return this.store?.tables.findIndex(({ name }) => name === table) ?? -1;
   }
 
   /** Returns the topic's newest messages, newest first. One that is too long has no payload. */

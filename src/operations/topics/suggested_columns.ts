@@ -23,13 +23,14 @@ import {
 import { layoutOf, type PayloadLayout, type ReceivedPayload } from "./payload_layout.ts";
 import { presetDevices } from "./preset_devices.ts";
 import { isAboutValue, isTagValue } from "./tag_lists.ts";
-import { DEEPEST, isSameField, numberOf, type PayloadValue } from "./values.ts";
+import { DEEPEST, isListItem, isSameField, numberOf, type PayloadValue } from "./values.ts";
 
-export const MOST_COLUMNS = 32;
+const MOST_COLUMNS = 32;
 const LONGEST_COLUMN = 30;
 
-/** The number of items of a JSON array that are examined. */
+/** The number of items of a JSON array that are examined, and of those that are plain values. */
 const MOST_ITEMS = 8;
+const MOST_PLAIN_ITEMS = 32;
 
 const PLAIN_PATH = /^[A-Za-z]\w*(\.[A-Za-z]\w*)?$/;
 const TIME_NAME = /(^|[._])(t|ts|tst|time|timestamp|received_at)$/i;
@@ -65,25 +66,36 @@ interface SampledField {
   clocked: number;
 }
 
-function fieldsOf(
-  documents: readonly (readonly [document: unknown, atMs: number])[],
-  ofTags = false,
-) {
+type DatedDocuments = readonly (readonly [document: unknown, atMs: number])[];
+
+/** A field that gets a column however many there are. */
+export interface WantedField {
+  readonly name: string;
+  /** For each table of the topic, how it decodes payloads, and some rows that have the field. */
+  readonly stored: readonly (PayloadLayout["keys"] & { readonly rows: DatedDocuments })[];
+}
+
+/** @param only the name of the one field to return */
+function fieldsOf(documents: DatedDocuments, ofTags = false, only?: string) {
   const ownTime = ofTags ? TAG_TIME : OWN_TIME;
   const fields = new Map<string, SampledField>();
+  const counts = { named: 0, items: 0 };
   const walk = (value: unknown, path: DocumentPath, atMs: number) => {
     // A tag of bad quality has no value, but needs the column for its next one.
     const isAbsent = ofTags && (value === null || value === "") && isTagValue(pathText(path));
     if (value === null && !isAbsent || value === undefined || path.length > DEEPEST) return;
     if (typeof value === "object" && value !== null) {
       const members = Array.isArray(value)
-        ? value.slice(0, MOST_ITEMS).entries()
+        ? value.slice(0, MOST_PLAIN_ITEMS).entries().filter(([i, item]) =>
+          i < MOST_ITEMS || typeof item !== "object"
+        )
         : Object.entries(value);
       for (const [step, each] of members) walk(each, [...path, step], atMs);
       return;
     }
     const from = pathText(path);
-    if (!fields.has(from) && fields.size < MOST_FIELDS) {
+    if (only !== undefined && !isSameField(from, only)) return;
+    if (!fields.has(from) && counts[isListItem(from) ? "items" : "named"]++ < MOST_FIELDS) {
       fields.set(from, { from, path, values: [], timely: 0, clocked: 0 });
     }
     if (isAbsent) return;
@@ -98,6 +110,36 @@ function fieldsOf(
   };
   for (const [document, atMs] of documents) walk(document, [], atMs);
   return [...fields.values()];
+}
+
+/** Returns the wanted field if the sample lacks it, and a row of the same layout has it. */
+function missingField(
+  { name, stored }: WantedField,
+  { payload = "json", each }: PayloadLayout["keys"],
+  documents: DatedDocuments,
+  sampled: readonly SampledField[],
+): SampledField[] {
+  if (sampled.some(({ from }) => isSameField(from, name))) return [];
+  const alike = stored.filter((table) => table.payload === payload && table.each === each);
+  return fieldsOf([...documents, ...alike.flatMap(({ rows }) => rows)], false, name).slice(0, 1);
+}
+
+/**
+ * Returns the first of `fields` that fit into a table beside the columns that it `has`. The items of
+ * lists get only the room that named fields leave, and take none from those.
+ */
+export function withinRoom<T extends { readonly from: string }>(
+  fields: readonly T[],
+  has: readonly { readonly from: string }[] = [],
+): Set<T> {
+  const isNamed = ({ from }: { readonly from: string }) => !isListItem(from);
+  const first = (some: readonly T[], taken: number) =>
+    some.slice(0, Math.max(0, MOST_COLUMNS - taken));
+  const named = first(fields.filter(isNamed), has.filter(isNamed).length);
+  return new Set([
+    ...named,
+    ...first(fields.filter((it) => !isNamed(it)), has.length + named.length),
+  ]);
 }
 
 function valuesByPath(row: unknown): Map<string, PayloadValue> {
@@ -206,20 +248,20 @@ export interface SuggestedColumns {
  * @param samples payloads of the topics that `filter` matches. The first one decides the format.
  * @param reserved names that no column may have
  * @param chosen the paths that tell devices apart, if the user has chosen them
- * @param wanted a field that gets a column however many there are
  */
 export function suggestColumns(
   filter: string,
   samples: readonly ReceivedPayload[],
   reserved: readonly string[],
   chosen?: readonly string[],
-  wanted?: string,
+  wanted?: WantedField,
 ): SuggestedColumns {
   const { keys, rowsOf, tagNames } = layoutOf(filter, samples);
   const documents = samples.flatMap((sample) =>
     rowsOf(sample).slice(0, MOST_ITEMS).map((document) => [document, sample.atMs] as const)
   );
   const fields = fieldsOf(documents, tagNames !== undefined);
+  if (wanted !== undefined) fields.push(...missingField(wanted, keys, documents, fields));
   // Plots leave out a row without its time, and a time without a zone would shift them by hours.
   const time = fields.find(({ timely }) => timely === documents.length);
   const hasItems = keys.each !== undefined || keys.payload === "senml" || keys.payload === "influx";
@@ -281,11 +323,17 @@ export function suggestColumns(
   const tags = fields.filter(({ from }) =>
     isInfluxTag(from) && own[0]?.has(from) && !byName.includes(from)
   ).slice(0, MOST_ITEMS);
-  let room = MOST_COLUMNS;
+  const reachable = fields.filter((field) => isReachable(field) && !tags.includes(field));
+  // An item of a list that names the device must have its column.
+  const { needed = [], others = [] } = Object.groupBy(
+    reachable,
+    (field) => field === time || isName(field) ? "needed" : "others",
+  );
+  const fitting = withinRoom(others, needed);
   for (const field of fields) {
     const { from } = field;
-    const isWanted = wanted !== undefined && isSameField(from, wanted);
-    if (!isReachable(field) || !tags.includes(field) && room-- <= 0 && !isWanted) {
+    const isWanted = wanted !== undefined && isSameField(from, wanted.name);
+    if (!isReachable(field) || others.includes(field) && !fitting.has(field) && !isWanted) {
       leftOut.push(from);
       continue;
     }
@@ -300,7 +348,8 @@ export function suggestColumns(
     names.set(field, name);
     columns.set(name, isPlain && name === from ? type : { type, from });
   }
-  if (mixed && names.has(mixed) && columns.size < MOST_COLUMNS) {
+  const namedColumns = [...names.keys()].filter((field) => !isListItem(field!.from)).length;
+  if (mixed && names.has(mixed) && namedColumns < MOST_COLUMNS) {
     const name = numbered(`${columnName(names.get(mixed)!)}_text`, isTaken);
     columns.set(name, { type: "TEXT", from: mixed.from });
   }

@@ -6,7 +6,12 @@ import { NO_FILE } from "../../config/defaults/overrides.ts";
 import { routesIn, type Settings } from "../../config/settings.ts";
 import type { ReceivedPayload } from "./payload_layout.ts";
 import type { Siblings } from "./siblings.ts";
-import { numbered, suggestColumns, type SuggestedColumns } from "./suggested_columns.ts";
+import {
+  numbered,
+  suggestColumns,
+  type SuggestedColumns,
+  type WantedField,
+} from "./suggested_columns.ts";
 import { tableName } from "./table_name.ts";
 
 export const ROW_DAYS = 30;
@@ -128,7 +133,7 @@ export function suggestRoute(
   stored: readonly string[],
   isRetained = false,
   by?: readonly string[],
-  field?: string,
+  field?: WantedField,
 ) {
   const { filter } = siblings;
   const levels = filter.split("/");

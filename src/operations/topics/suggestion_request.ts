@@ -18,6 +18,7 @@ import { periodMsOf, removedRoutes } from "./removed_routes.ts";
 import type { SeenTopic, SeenTopics } from "./seen.ts";
 import { filterLevels, isNeighbour, isOfShelly, type Siblings, siblingsOf } from "./siblings.ts";
 import { SingleValueTable } from "./single_value_table.ts";
+import type { WantedField } from "./suggested_columns.ts";
 import {
   DAY_MS,
   diskUse,
@@ -87,7 +88,10 @@ export class SuggestionRequest {
   }
 
   /** @param newest the topic's newest messages, newest first */
-  async answer(newest: readonly Omit<ReceivedPayload & PayloadStart, "topic">[]): Promise<object> {
+  async answer(
+    newest: readonly Omit<ReceivedPayload & PayloadStart, "topic">[],
+    field?: WantedField,
+  ): Promise<object> {
     const topic = this.#topic;
     const { now } = this.seen;
     const provider = this.broker.providers.get(tableProviderOf(this.settings));
@@ -105,7 +109,7 @@ export class SuggestionRequest {
     const form = await this.#form(own);
     if (form === "other") {
       const filled = own.filter(({ payload }) => payload.length > 0);
-      return await this.#forSeveralKeys(filled, stored, isRetained);
+      return await this.#forSeveralKeys(filled, stored, isRetained, field);
     }
     const table = new SingleValueTable(topic, form);
     const filter = this.query.get("filter") || undefined;
@@ -147,7 +151,12 @@ export class SuggestionRequest {
     return rest.length === neighbours.length ? siblings : siblingsOf(first, rest);
   }
 
-  async #forSeveralKeys(own: ReceivedPayload[], stored: string[], isRetained: boolean) {
+  async #forSeveralKeys(
+    own: ReceivedPayload[],
+    stored: string[],
+    isRetained: boolean,
+    field?: WantedField,
+  ) {
     const topic = this.#topic;
     const { query, settings } = this;
     const isAlone = query.get("filter") === topic;
@@ -158,7 +167,6 @@ export class SuggestionRequest {
     const others = covered.values().filter((seen) => seen.topic !== topic && isWhole(seen));
     const all = [...own, ...others.take(SAMPLE_TOPICS).map((seen) => this.#received(seen))];
     const by = query.has("by") ? query.getAll("by").filter((name) => name !== "") : undefined;
-    const field = query.get("field") ?? undefined;
     const traffic = this.#trafficOf(covered);
     const fresh = suggestRoute(siblings, all, traffic, settings, stored, isRetained, by, field);
     if (by?.some((path) => !fresh.fields.some(({ name }) => name === path))) {

@@ -2,10 +2,14 @@
 import { Buffer } from "node:buffer";
 import { EVERY_ROW } from "../../ingest/maintenance/removal.ts";
 import { withInvalidValues } from "../../ingest/payloads/invalid_values.ts";
-import type { IngestStore } from "../../storage/contract/ingest.ts";
+import type { IngestPlace, IngestStore } from "../../storage/contract/ingest.ts";
+import { isSameField, visitValues } from "./values.ts";
 
 /** The topic tree gets this many topics of each table, those that reported last. */
 const MOST_TOPICS = 500;
+
+/** A field is sought in as many rows as its plot reads. Parsing longer rows would delay publishes. */
+const SEARCHED = { pages: 20, rows: 50, length: 16 * 1024 };
 
 export interface TableMessage {
   readonly topic: string;
@@ -23,6 +27,35 @@ export async function newestRow(
   if (row === undefined) return undefined;
   const payload = row.isJson ? payloadOf(withInvalidValues(row.doc)) : Buffer.from(row.doc);
   return { topic, payload, atMs: row.receivedAt, table: store.tables[table].name };
+}
+
+/** Returns some of a topic's newest rows that have a field, as documents with their times of receipt. */
+export async function rowsWithField(
+  store: IngestStore,
+  table: number,
+  topic: string,
+  field: string,
+): Promise<[document: unknown, atMs: number][]> {
+  const found: [unknown, number][] = [];
+  let before: IngestPlace | undefined;
+  for (let page = 0; page < SEARCHED.pages && found.length === 0; page++) {
+    const answer = await store.query({
+      table,
+      topic,
+      conditions: [],
+      before,
+      limit: SEARCHED.rows,
+    });
+    for (const { doc, isJson, receivedAt } of answer.rows) {
+      const document = isJson && doc.length <= SEARCHED.length &&
+        JSON.parse(withInvalidValues(doc));
+      let hasField = false;
+      visitValues(document, (name) => hasField ||= isSameField(name, field));
+      if (hasField) found.push([document, receivedAt]);
+    }
+    if ((before = answer.next) === undefined) break;
+  }
+  return found;
 }
 
 /** A table wraps a payload that is no JSON object. This takes it out again. */

@@ -3,6 +3,9 @@
 export const DEEPEST = 8;
 const LONGEST_NAME = 200;
 
+/** The text of a state is cut after this many characters. */
+export const LONGEST_STATE = 64;
+
 const DECIMAL = /^\s*[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?\s*$/i;
 const SWITCH = /^(?:(on|true)|off|false)$/i;
 
@@ -56,6 +59,11 @@ export function numberOf(sent: PayloadValue): number | undefined {
     return position ? Number(position[1] !== undefined) : undefined;
   }
   return Number.isFinite(Number(value)) ? Number(value) : undefined;
+}
+
+/** Returns true for the name or path of a plain value in a list, such as `nrg[11]`. */
+export function isListItem(name: string): boolean {
+  return /\[\d+\]$/.test(name);
 }
 
 /** Compares two names of a field, each of which may be a path or the name of a column. */
