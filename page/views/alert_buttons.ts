@@ -26,7 +26,9 @@ function muting({ table }: Alert, action: Omit<Action, "name">): Content {
 function mute(alert: Alert, more: Pick<Action, "label" | "body" | "question" | "consequence">) {
   return muting(alert, {
     ...more,
-    answers: Object.fromEntries(Object.entries(MUTES).map(([text, ms]) => [text, { for: ms }])),
+    answers: Object.fromEntries(
+      Object.entries(MUTES).map(([text, period]) => [text, { for: period }]),
+    ),
     done: (count) => `${some(count, "alert is", "alerts are")} muted.`,
   });
 }
@@ -35,7 +37,7 @@ function unmute(alert: Alert, more: Pick<Action, "label" | "body" | "question">)
   return muting(alert, {
     ...more,
     body: { ...more.body, for: "0s" },
-    consequence: "A message then says whether it is resolved, or still fires.",
+    consequence: "Receivers then hear what is resolved, and what still fires.",
     done: () => "The mute has ended.",
   });
 }
@@ -44,12 +46,12 @@ const SILENCE =
   "Until the mute ends, phones hear nothing, and neither do programs that act on alerts.";
 
 export function muteButton(alert: Alert): Content {
-  const { rule, topic, by, table, muted_until } = alert;
+  const { rule, title, topic, by, table, muted_until } = alert;
   if (topic === "") return undefined;
   const body = { rule, topic, by };
-  const what = `the alert of ${ruleNameOf(alert)} ${table ? "for" : "on"} ${deviceOf(alert)}`;
+  const what = table ? `“${title ?? rule}” for ${deviceOf(alert)}` : `the broker's alert ${topic}`;
   return muted_until
-    ? unmute(alert, { label: "Unmute", body, question: `End the mute of ${what}?` })
+    ? unmute(alert, { label: "Unmute", body, question: `Unmute ${what}?` })
     : mute(alert, {
       label: "Mute",
       body,
@@ -63,7 +65,11 @@ export function ruleButtons({ rule, firing, muted = 0, first }: FiringRule): Con
   const name = ruleNameOf(first);
   return [
     muted > 0 &&
-    unmute(first, { label: "Unmute all", body: { rule }, question: `End all mutes of ${name}?` }),
+    unmute(first, {
+      label: "Unmute all",
+      body: { rule },
+      question: `Unmute all alerts of ${name}?`,
+    }),
     muted < firing && mute(first, {
       label: "Mute all",
       body: { rule },

@@ -1,5 +1,5 @@
 // Lists the alert rules, with what each watches now.
-import type { RulePreview } from "../../src/operations/alerts/answers.ts";
+import type { AlertsStatus, RulePreview } from "../../src/operations/alerts/answers.ts";
 import { code } from "../closed.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -86,9 +86,9 @@ function previewWarnings(rules: readonly SavedRule[]): ReadonlyMap<string, strin
   }).body?.warnings;
 }
 
-function ruleItem(saved: SavedRule, table: TableRow | undefined, warning?: string): Content {
+function ruleItem(saved: SavedRule, warning?: string, buttons?: Content): Content {
   const { name, rule } = saved;
-  const subject = subjectOf(rule, table);
+  const subject = subjectOf(rule, tableOf(saved));
   const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${rule[key]}`);
   return h(
     "li",
@@ -115,38 +115,43 @@ function ruleItem(saved: SavedRule, table: TableRow | undefined, warning?: strin
             `. It keeps firing for ${rule.keep_firing_for} after all is well.`,
         ),
       ],
-      entryButton("Change", `the alert ${name}`, () => changeRule(saved, table)),
-      entryButton("Remove", `the alert ${name}`, () => removeRule(name)),
+      buttons,
     ),
   );
 }
 
+function tablesFeed() {
+  return feed<{ rows: TableRow[] }>("saved tables", tablesQuery(), { everyMs: 15_000 });
+}
+
+function tableOf({ rule }: SavedRule): TableRow | undefined {
+  const mayRead = !state.me.lacks.includes("/v1/operations/ingest");
+  return mayRead ? tablesFeed().body?.rows.find(({ table }) => table === rule.table) : undefined;
+}
+
 /** The operator must have the right to save. */
 export function savedRules(): Content {
-  const answer = savedFeed();
-  const known = feed<{ rows: TableRow[] }>("saved tables", tablesQuery(), { everyMs: 15_000 });
+  const [answer, known] = [savedFeed(), tablesFeed()];
   if (!answer.body || !known.body && !known.error) {
     return section("saved-rules", "Saved alerts", undefined, waiting(answer));
   }
-  const { rules } = answer.body;
-  const warnings = previewWarnings(rules);
-  const byName = new Map(known.body?.rows.map((row) => [row.table, row]));
-  const items = rules.map((saved) =>
-    ruleItem(saved, byName.get(saved.rule.table!), warnings?.get(saved.name))
+  const warnings = previewWarnings(answer.body.rules);
+  const items = answer.body.rules.map((saved) =>
+    ruleItem(saved, warnings?.get(saved.name), [
+      entryButton("Change", `the alert ${saved.name}`, () => changeRule(saved, tableOf(saved))),
+      entryButton("Remove", `the alert ${saved.name}`, () => removeRule(saved.name)),
+    ])
   );
   return itemList("saved-rules", "Saved alerts", items, `No alert is saved. ${HOW_TO_ADD}`);
 }
 
 /** Lists the rules that this operator cannot change here. */
 export function otherRules(): Content {
-  const answer = alertsStatusFeed();
-  const saved = maySave() ? savedFeed().body?.rules : [];
-  const items = answer.body?.rules
-    .filter(({ name }) => saved?.every((each) => each.name !== name))
-    .map(({ name }) =>
-      h("li", { key: name }, h("h3", null, name), activityOf({ name, rule: {} }), problemsOf(name))
-    );
-  if (maySave()) {
+  const answer = feed<AlertsStatus>("rules", "alerts/status?keys=true", { everyMs: 5_000 });
+  const own = maySave() ? state.me.alert_rules?.names ?? [] : undefined;
+  const items = answer.body?.rules.filter(({ name }) => own?.includes(name) ?? true)
+    .flatMap(({ name, keys }) => keys ? [ruleItem({ name, rule: keys })] : []);
+  if (own) {
     return !!items?.length && itemList("own-rules", "Alerts of the configuration file", items, "");
   }
   return items

@@ -94,7 +94,7 @@ function linesOfRule({ rule, listed }: FiringRule): Content {
 
 function ruleLine(each: FiringRule): Content {
   const { rule, firing, muted = 0, first } = each;
-  if (firing === 1) return alertLine(first);
+  if (firing === 1 && first.topic !== "") return alertLine(first);
   const newest = first.topic === ""
     ? "one message has counted several of them"
     : ["the newest began ", ago(first.since)];

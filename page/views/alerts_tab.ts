@@ -5,16 +5,24 @@ import { statusFeed } from "../plots.ts";
 import { state } from "../state.ts";
 import { waiting } from "../table.ts";
 import { alertHistory } from "./alert_history.ts";
-import { receiversSection } from "./alert_receivers.ts";
+import { alertsStatusFeed, receiversSection } from "./alert_receivers.ts";
 import { otherRules, savedRules } from "./alert_rules.ts";
-import { alertsFeed, byRule, firingSection } from "./alerts.ts";
+import { alertsFeed, byRule, type FiringRule, firingSection } from "./alerts.ts";
 import { missingFile } from "./missing_file.ts";
 
+/** An operator who may read only tables has no status. The list lacks the alerts that are only counted. */
+function withoutStatus(): readonly FiringRule[] {
+  const counts = alertsStatusFeed().body?.rules;
+  return byRule(alertsFeed().body?.alerts ?? []).map((each) => {
+    const { firing = 0, muted } = counts?.find(({ name }) => name === each.rule) ?? {};
+    return each.first.topic === "" && firing > 0 ? { ...each, firing, muted } : each;
+  });
+}
+
 function firing(): Content {
-  // An operator who may read only a table has no status, but sees the alerts of that table.
-  const list = state.me.lacks.includes("/v1/operations/overview") ? alertsFeed() : undefined;
-  const answer = list ?? statusFeed();
-  const rules = list ? byRule(list.body?.alerts ?? []) : statusFeed().body?.alerts_by_rule ?? [];
+  const [answer, rules] = state.me.lacks.includes("/v1/operations/overview")
+    ? [alertsFeed(), withoutStatus()]
+    : [statusFeed(), statusFeed().body?.alerts_by_rule ?? []];
   const instead = state.gone
     ? h("p.empty", null, "What fires is not known while the broker does not answer.")
     : answer.error || !answer.body

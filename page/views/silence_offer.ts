@@ -101,7 +101,7 @@ export class SilenceOffer {
           code(rule.by!),
           " with a new battery, which this rule would miss. ",
         ],
-        "Saved shows when each was last heard.",
+        "The tab Alerts shows when each was last heard.",
         why && ` An alert on their silence could be false, because ${why}.`,
       ),
       !why && [

@@ -201,6 +201,7 @@ paths:
         It needs no scope of its own. An operator gets the rules of the tables that it may read. Receivers have names and reasons only
         with the scope /v1/operations/bridges or, for subscribers, /v1/operations/sessions.
       parameters:
+        - {name: keys, in: query, description: "With true, each rule has its keys as they are written.", schema: {type: boolean}}
         - {name: phone, in: query, description: "With true, the answer has phone. The broker makes its topic when it is first shown.", schema: {type: boolean}}
       responses:
         "200": {$ref: "#/components/responses/AlertsStatus"}
@@ -2885,6 +2886,7 @@ components:
                       description: The devices that the rule lists, once it has read its table.
                       items: {type: object, properties: {by: {type: string}, last_reading: {type: [string, "null"]}}}
                     is_received: {type: boolean}
+                    keys: {type: object}
               receivers:
                 type: array
                 description: The first 50.

@@ -149,6 +149,7 @@ export function routesOf(
       return (await alertRoutes()).status(
         caller,
         query.has("phone", "true") ? { maySave } : undefined,
+        query.has("keys", "true"),
       );
     }),
     ["/v1/operations/alerts/test", {

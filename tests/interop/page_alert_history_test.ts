@@ -72,7 +72,10 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     const line = await browser.until("#alert-history-list li", "Water on the floor");
     assert.match(line, /scullery-<img[^]*began .* resolved .* lasted 60 min/);
     await assertInSight("#alert-history-list li:last-child");
-    await browser.until("main", "No alert is firing[^]*of the configuration file[^]*Receivers");
+    await browser.until(
+      "main",
+      "No alert is firing[^]*configuration file[^]*temp is above -12[^]*Receivers",
+    );
     await shot("history");
     assert.deepEqual(await browser.texts("main img"), []);
   });
@@ -132,7 +135,7 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
 
   await t.step("a login that may only read a table sees its alerts, and cannot mute", async () => {
     await open("#alerts", { user: "guest" });
-    await browser.until("main", "4 alerts are firing[^]*freezer is warm[^]*Rulesleak");
+    await browser.until("main", "4 alerts are firing[^]*freezer is warm[^]*RulesWater on");
     await shot("guest");
     await browser.click("button.closed:text-is('Mute all')");
     await browser.until("dialog", "needs the scope /v1/actions/mute-alert");

@@ -54,6 +54,8 @@ export interface RuleStatus {
   /** The devices that the rule lists, once it has read its table. */
   readonly listed?: readonly { readonly by: string; readonly last_reading: string | null }[];
   readonly is_received: boolean;
+  /** The keys of the rule as they are written, if they were asked for. */
+  readonly keys?: object;
 }
 
 export interface AlertReceiver {

@@ -4,7 +4,8 @@ import type { TableRule } from "../../alerts/table_rule.ts";
 import { TEST_LASTS_MS } from "../../alerts/test_alert.ts";
 import { scopesAllow } from "../../auth/scopes.ts";
 import { BROKER_RULE } from "../../config/checks/alerts.ts";
-import type { Settings } from "../../config/settings.ts";
+import { writtenKeys } from "../../config/edits/change.ts";
+import { rulesIn, type Settings } from "../../config/settings.ts";
 import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { ALERTS } from "../../topics/filter.ts";
@@ -27,10 +28,14 @@ export class AlertRoutes {
     this.#phone = new PhoneTopic(deps.broker.context, provider);
   }
 
-  /** @param phone set if the answer is to have what the lines for a phone need */
+  /**
+   * @param phone set if the answer is to have what the lines for a phone need
+   * @param withKeys true if each rule is to have its keys as they are written
+   */
   async status(
     caller: Caller | undefined,
     phone?: { readonly maySave: boolean },
+    withKeys = false,
   ): Promise<HttpResponse> {
     const { broker, broker: { context: { clock } }, outbound, settings } = this.deps;
     const began = clock.monotonic();
@@ -54,12 +59,14 @@ export class AlertRoutes {
     };
     const bridges = readers.filter(({ kind }) => kind !== "subscriber");
     const block = settings().blocks.get("alerts");
+    const written = withKeys ? rulesIn(settings()) : [];
+    const keys = new Map(written.map((rule) => [rule.name, writtenKeys(rule)]));
     const status: AlertsStatus = {
       enabled: block !== undefined,
       broker: block?.flag("broker") ?? false,
-      rules: rules.filter(({ rule }) => mayRead(`ingest/${rule.table}`)).map((each) =>
-        statusOf(each, readers)
-      ),
+      rules: rules.filter(({ rule }) => mayRead(`ingest/${rule.table}`)).map((each) => (
+        { ...statusOf(each, readers), keys: keys.get(each.rule.name) }
+      )),
       receivers: readers.slice(0, MOST_LISTED).map(shown),
       receivers_total: readers.length,
       is_forwarded: bridges.length > 0 &&
