@@ -33,7 +33,7 @@ export async function importCommand(
     line.clear();
     on.stdout(`${visible(text)}\n`);
   };
-  const { tables = [], routes = [] } = configuration.ingest ?? {};
+  const { tables = [], routes = [], plausible } = configuration.ingest ?? {};
   const table = tables.find((each) => each.name.toLowerCase() === name.toLowerCase());
   if (table === undefined) {
     const known = tables.map((each) => each.name).join(", ") || "none; add one under ingest.routes";
@@ -51,7 +51,7 @@ export async function importCommand(
   const own = routes.filter((route) => route.table === table.name);
   const filters = own.map(({ filter }) => filter);
   const report = new ImportReport(table, filters, Date.now(), warn, progress);
-  const work = new TableImport(new ImportFile(from), table, own, report);
+  const work = new TableImport(new ImportFile(from), table, own, report, plausible);
   try {
     await work.examine(flags);
     if (isDryRun) await work.dryRun(show);

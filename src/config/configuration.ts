@@ -14,6 +14,7 @@ import type { Fields } from "./resolve/fields.ts";
 import type { Place } from "./yaml/finding.ts";
 import type { AlertsConfiguration } from "./resolve/alerts.ts";
 import type { BridgeConfiguration } from "./resolve/bridges.ts";
+import type { PlausibleValues } from "./resolve/plausible.ts";
 import type { SecretValues } from "../platform/text/secret_values.ts";
 import type { NamedFiles } from "./named_files.ts";
 import type { ValueEntry } from "../topics/descriptions.ts";
@@ -168,6 +169,8 @@ export interface AmqpConfiguration extends Fields<"broker.amqp"> {
 }
 
 export interface IngestConfiguration extends Fields<"ingest"> {
+  /** Set if an entry of `values` has a range. */
+  readonly plausible?: PlausibleValues;
   /** There is at least one, and they are in the order of the file. */
   readonly routes: readonly IngestRoute[];
   /** The tables that have a route in the edits file. */

@@ -1,5 +1,6 @@
 /** Stores the lines of a file as rows of a table, once. */
 import type { IngestRoute, IngestTableConfiguration } from "../config/configuration.ts";
+import type { PlausibleValues } from "../config/resolve/plausible.ts";
 import { pruneExpired } from "../ingest/maintenance/expired_imports.ts";
 import {
   type ImportPass,
@@ -7,6 +8,7 @@ import {
   oldestImported,
   passesIn,
 } from "../ingest/maintenance/imported.ts";
+import { PlausibleRanges } from "../ingest/payloads/plausible.ts";
 import { ValidityTest } from "../ingest/payloads/valid_if.ts";
 import { KeptRollup } from "../ingest/rollups/rollup.ts";
 import { fromMilliseconds } from "../platform/time/clock.ts";
@@ -45,6 +47,7 @@ export class TableImport {
   readonly #filters: readonly string[];
   /** For each route, its `valid_if`. */
   readonly #tests: readonly (ValidityTest | undefined)[];
+  readonly #ranges: readonly (PlausibleRanges | undefined)[];
   #format: LineFormat = LINE_PROTOCOL;
   #topics!: Topics;
   #sameTimes!: SameTimes;
@@ -60,9 +63,11 @@ export class TableImport {
     private readonly table: IngestTableConfiguration,
     private readonly routes: readonly IngestRoute[],
     private readonly report: ImportReport,
+    plausible?: PlausibleValues,
   ) {
     this.#filters = routes.map(({ filter }) => filter);
     this.#tests = routes.map((route) => route.validIf && new ValidityTest(route, table));
+    this.#ranges = routes.map((route) => plausible && PlausibleRanges.of(route, table, plausible));
   }
 
   /** Finds out what the file is, which needs no storage. */
@@ -318,8 +323,12 @@ export class TableImport {
     else if (unfit) report.bad(line, unfit);
     else {
       const doc = this.#documents.of(reading);
-      const invalid = this.#tests[this.#filters.findIndex((filter) => matches(filter, topic))]
-        ?.invalidated(doc);
+      const route = this.#filters.findIndex((filter) => matches(filter, topic));
+      const invalid = this.#tests[route]?.invalidated(doc);
+      const moved = invalid
+        ? undefined
+        : this.#ranges[route]?.testFor(topic)?.(doc, JSON.parse(doc));
+      if (moved) report.remark("Rows with an implausible value, kept only in doc", `line ${line}`);
       for (const [name, json] of fields) {
         if (this.#documents.columnOf(name) === undefined) report.withoutColumn(name);
         else if (!invalid && this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
@@ -330,7 +339,7 @@ export class TableImport {
         if (!isUsed && !this.#documents.columnOfTag(tag)) report.unusedTag(tag);
       }
       this.#sameTimes.add(line, topic, reading);
-      return { topic, at, doc: invalid ?? doc, fields };
+      return { topic, at, doc: invalid ?? moved ?? doc, fields };
     }
   }
 }

@@ -4,6 +4,7 @@
  * with its key already has one of its values.
  */
 import { columnsOf, type DocumentPath, indexesOf } from "../config/ingest/table.ts";
+import { withInvalidValues } from "../ingest/payloads/invalid_values.ts";
 import type { IngestStore, IngestTable } from "../storage/contract/ingest.ts";
 import { RowValues } from "../storage/tables/column_values.ts";
 import type { Documents } from "./documents.ts";
@@ -66,7 +67,7 @@ export class Repeats {
 
   #repeats({ topic, fields }: ImportedRow, doc: string): boolean {
     const { documents, table } = this;
-    const stored = new RowValues(topic, doc);
+    const stored = new RowValues(topic, withInvalidValues(doc));
     const has = (path: DocumentPath) => stored.found({ path, decimalComma: false }) !== null;
     const values = [...fields.keys()].filter((field) =>
       !table.unique!.includes(documents.columnOf(field)?.name ?? "")

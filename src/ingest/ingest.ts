@@ -152,7 +152,7 @@ export class Ingest implements Copying {
   }
 
   async #routesOf(
-    { routes }: IngestConfiguration,
+    { routes, plausible }: IngestConfiguration,
   ): Promise<Omit<OrderedRoute, "since">[]> {
     const ordered = [];
     const byTable = Map.groupBy(routes, ({ table }) => table);
@@ -160,7 +160,7 @@ export class Ingest implements Copying {
     for (const [order, route] of routes.entries()) {
       const { filter, receivedAt, waitMs, table: name } = route;
       const table = indexes.get(name)!;
-      const decoder = await this.#decoders.of(route, table, byTable.get(name)!);
+      const decoder = await this.#decoders.of(route, table, byTable.get(name)!, plausible);
       ordered.push({
         order,
         filter,
@@ -177,7 +177,13 @@ export class Ingest implements Copying {
 
   /** Returns a route's decoder for messages that are only looked at, and not stored. */
   trialDecoder(route: IngestRoute, table: number): Promise<PayloadDecoder | undefined> {
-    return this.#decoders.of(route, table, this.tables[table].routes, true);
+    return this.#decoders.of(
+      route,
+      table,
+      this.tables[table].routes,
+      this.#applied.plausible,
+      true,
+    );
   }
 
   async #willNoters(

@@ -11,6 +11,7 @@ import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
 import { resolveBridge } from "./bridges.ts";
 import { httpListenersOf, type ListenerBlock, listenersOf } from "../checks/listeners.ts";
+import { withPlausibleValues } from "./plausible.ts";
 import { resolveTable } from "./table.ts";
 import { resolveValue } from "./values.ts";
 import { cleanPath } from "../checks/storage.ts";
@@ -43,7 +44,7 @@ export function resolve(settings: Settings, file: string): Configuration {
   const broker = settings.block("broker");
   const storage = broker.block("storage");
   const auth = resolveAuth(broker);
-  return {
+  return withPlausibleValues({
     file,
     files: new NamedFiles(settings),
     secrets: settings.secrets,
@@ -73,7 +74,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),
-  };
+  });
 }
 
 function resolvePresence(broker: Block): Pick<Configuration, "presence"> {

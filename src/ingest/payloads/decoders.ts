@@ -5,9 +5,15 @@
 import type { IngestRoute } from "../../config/configuration.ts";
 import { eachPathsOf } from "../../config/values/each_path.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
+import type { PlausibleValues } from "../../config/resolve/plausible.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { binaryDocument, documentOf, textDocument } from "../../storage/tables/document.ts";
+import {
+  binaryDocument,
+  documentOf,
+  parsedJson,
+  textDocument,
+} from "../../storage/tables/document.ts";
 import {
   type Decoded,
   LONGEST_READ_BYTES,
@@ -16,6 +22,7 @@ import {
   TooManyRows,
   withinLimits,
 } from "./decoded.ts";
+import type { PlausibleRanges } from "./plausible.ts";
 import type { Births } from "./sparkplug_births.ts";
 import type { ValidityTest } from "./valid_if.ts";
 
@@ -40,6 +47,8 @@ type Decode = PayloadDecoder["decode"];
 /** The control characters that JSON writes with two characters, such as `\n`. */
 const SHORT_ESCAPES = [8, 9, 10, 12, 13];
 
+const UNCHANGED: Decoded = { docs: [], isUnchanged: true };
+
 export class Decoders {
   /**
    * All tables share the births, because a device's birth and data messages may go to different
@@ -58,7 +67,22 @@ export class Decoders {
     route: IngestRoute,
     table: number,
     ofTable: readonly IngestRoute[],
+    plausible: PlausibleValues | undefined,
     isTrial = false,
+  ): Promise<PayloadDecoder | undefined> {
+    const decoder = await this.#ofValidRows(route, table, ofTable, isTrial);
+    const ranges = plausible && (await import("./plausible.ts")).PlausibleRanges
+      .of(route, this.provider.ingest().tables[table], plausible);
+    if (ranges === undefined) return decoder;
+    const { decode = () => UNCHANGED, ...rest } = decoder ?? { readable: true };
+    return { ...rest, decode: ranged(decode, ranges) };
+  }
+
+  async #ofValidRows(
+    route: IngestRoute,
+    table: number,
+    ofTable: readonly IngestRoute[],
+    isTrial: boolean,
   ): Promise<PayloadDecoder | undefined> {
     const decoder = await this.#ofRows(route, table, ofTable, isTrial);
     if (route.validIf === undefined) return decoder;
@@ -164,7 +188,7 @@ function testedJson(test: ValidityTest): Decode {
   return (payload) => {
     const { doc, parsed } = documentOf(payload);
     const invalid = test.invalidated(doc, parsed);
-    return invalid === undefined ? { docs: [], isUnchanged: true } : { docs: [invalid] };
+    return invalid === undefined ? UNCHANGED : { docs: [invalid] };
   };
 }
 
@@ -174,6 +198,23 @@ function tested(decode: Decode, test: ValidityTest): Decode {
     const decoded = decode(payload, topic, receivedMs, isLateWill);
     const docs = withinLimits(decoded.docs.values().map(stored), topic);
     return { ...decoded, docs, others: decoded.others?.map(stored) };
+  };
+}
+
+/** A payload whose values are all plausible is stored and checked exactly as it is without ranges. */
+function ranged(decode: Decode, ranges: PlausibleRanges): Decode {
+  return (payload, topic, receivedMs, isLateWill) => {
+    const decoded = decode(payload, topic, receivedMs, isLateWill);
+    const test = payload.length <= LONGEST_READ_BYTES && ranges.testFor(topic);
+    if (!test) return decoded;
+    if (decoded.isUnchanged) {
+      const { doc, parsed } = documentOf(payload);
+      const moved = test(doc, parsed);
+      return moved === undefined ? decoded : { docs: [moved] };
+    }
+    // A Sparkplug host's STATE is passed on unread, so it may be no JSON.
+    const stored = (doc: string) => test(doc, parsedJson(doc)) ?? doc;
+    return { ...decoded, docs: decoded.docs.map(stored), others: decoded.others?.map(stored) };
   };
 }
 

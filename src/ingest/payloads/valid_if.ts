@@ -8,23 +8,31 @@ import { INVALID } from "./invalid_values.ts";
 /** Where a format has its time, whether or not a column reads it. */
 const OWN_TIMES: Partial<Record<string, DocumentPath>> = { senml: ["t"], influx: ["timestamp"] };
 
-const sourceAt = (path: DocumentPath) => ({ path, decimalComma: false });
+export const sourceAt = (path: DocumentPath) => ({ path, decimalComma: false });
+
+/** Returns where a row has the values that place it and tell it from a duplicate, and the tested ones. */
+export function sparedPaths(
+  { validIf = [], payload }: IngestRoute,
+  table: IngestTable,
+): DocumentPath[] {
+  const keys = [...table.unique ?? [], ...(table.rollups ?? []).map(({ time }) => time)];
+  const ownTime = payload && OWN_TIMES[payload];
+  return [
+    ...columnsOf(table).flatMap(({ name, type, source }) =>
+      "path" in source && (type === "TIMESTAMP" || keys.includes(name)) ? [source.path] : []
+    ),
+    ...ownTime ? [ownTime] : [],
+    ...validIf.map(({ path }) => path),
+  ];
+}
 
 export class ValidityTest {
   readonly #tests: readonly (readonly [path: DocumentPath, wanted: unknown])[];
   readonly #spared: readonly DocumentPath[];
 
-  constructor({ validIf = [], payload }: IngestRoute, table: IngestTable) {
-    this.#tests = validIf.map(({ path, value }) => [path, meaningOf(value)]);
-    const keys = [...table.unique ?? [], ...(table.rollups ?? []).map(({ time }) => time)];
-    const ownTime = payload && OWN_TIMES[payload];
-    this.#spared = [
-      ...columnsOf(table).flatMap(({ name, type, source }) =>
-        "path" in source && (type === "TIMESTAMP" || keys.includes(name)) ? [source.path] : []
-      ),
-      ...ownTime ? [ownTime] : [],
-      ...validIf.map(({ path }) => path),
-    ];
+  constructor(route: IngestRoute, table: IngestTable) {
+    this.#tests = (route.validIf ?? []).map(({ path, value }) => [path, meaningOf(value)]);
+    this.#spared = sparedPaths(route, table);
   }
 
   /**

@@ -57,7 +57,7 @@ export function documentOf(payload: Uint8Array, isDocument = false): Document {
   }
   if (isDocument && isShallow(text)) return { doc: text, text };
   const json = text.startsWith("\u{feff}") ? text.slice(1) : text;
-  const parsed = parse(json);
+  const parsed = parsedJson(json);
   if (parsed === undefined) {
     const doc = textDocument(text);
     const fixed = payload.length <= LONGEST_REPAIRED && BEGINS_AS_JSON.test(text) &&
@@ -76,7 +76,7 @@ export function documentOf(payload: Uint8Array, isDocument = false): Document {
  */
 function repaired(text: string, original: string): Document | undefined {
   let json = repairedJson(text).trim();
-  const value = parse(json) as object | undefined;
+  const value = parsedJson(json) as object | undefined;
   if (value === undefined || Object.keys(value).length === 0) return undefined;
   const wrapped = Array.isArray(value);
   if (wrapped) json = `{"${REPAIRED_PAYLOAD}":${json}}`;
@@ -101,7 +101,7 @@ export function textDocument(text: string): string {
 }
 
 /** Returns undefined if the text is invalid or nested too deeply. */
-function parse(text: string): unknown {
+export function parsedJson(text: string): unknown {
   if (!isShallow(text)) return undefined;
   try {
     return JSON.parse(text);

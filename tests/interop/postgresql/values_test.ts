@@ -4,6 +4,7 @@ import { assertAnswers } from "../../ingest/answers.ts";
 import { checkSamples, SAMPLE_TABLES, SAMPLES } from "../../ingest/devices.ts";
 import { assertPaths } from "../../ingest/paths.ts";
 import { IngestPlant } from "../../ingest/plant.ts";
+import { assertPlausible } from "../../ingest/plausible.ts";
 import { assertQuality } from "../../ingest/quality.ts";
 import { assertReadings } from "../../ingest/readings.ts";
 import { assertNotesLast } from "../../ingest/undated_notes.ts";
@@ -60,6 +61,11 @@ Deno.test("N27, N29 several readings become rows, and births outlive a kill", as
 Deno.test("N82, N83 a value of bad quality is no reading", async () => {
   await dropSchema();
   await assertQuality(server.url);
+});
+
+Deno.test("N110 an implausible value is no reading", async () => {
+  await dropSchema();
+  await assertPlausible(server.url);
 });
 
 Deno.test("F6 the columns and the view of the release get today's values", async () => {

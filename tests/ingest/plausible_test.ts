@@ -1,0 +1,128 @@
+/** A value outside its plausible range is no reading. */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { withInvalidValues, withValuesMoved } from "../../src/ingest/payloads/invalid_values.ts";
+import { PlausibleRanges } from "../../src/ingest/payloads/plausible.ts";
+import { valueAt } from "../../src/storage/tables/column_values.ts";
+import { Spellings } from "../../src/storage/tables/spellings.ts";
+import { accepted, LEAST, load } from "../config/support.ts";
+import { InProcessServer, SECOND } from "../support/server.ts";
+import { until } from "../support/wait.ts";
+import { assertPlausible } from "./plausible.ts";
+
+function rangesOf(values: string, keys = "", more = "") {
+  const { routes: [route], tables: [table], plausible } = accepted(
+    load(
+      `${LEAST}ingest: {routes: [{filter: a/+, table: t, ${keys}}]}\nvalues: [${values}]\n${more}`,
+    ),
+  ).ingest!;
+  return plausible && PlausibleRanges.of(route, table, plausible);
+}
+
+/** Returns what moves below `_invalid`. */
+function movedOf(ranges: PlausibleRanges | undefined, document: object, topic = "a/b") {
+  const doc = ranges?.testFor(topic)?.(JSON.stringify(document), document);
+  return doc && JSON.parse(doc)._invalid;
+}
+
+Deno.test("N110 an implausible value is in no column, figure or alert, in any format", () =>
+  assertPlausible());
+
+Deno.test("N110 the most specific entry with a range decides, and its ends are plausible", () => {
+  const ranges = rangesOf(
+    "{topic: '#', field: v, plausible: [0, 10]}, {topic: a/b, field: v, unit: W}, " +
+      "{topic: a/open, field: v, plausible: [-5, none]}, " +
+      "{topic: '#', field: v, by: oven, plausible: [0, 300]}, " +
+      "{topic: '#', field: v, by: '7', plausible: [0, 1]}",
+    "columns: {v: {type: REAL, decimal: comma}, text: {type: TEXT, from: v}}",
+  );
+  const isMoved = (document: object, topic?: string) => !!movedOf(ranges, document, topic);
+  const kept = [0, 10, "9,5", 7, null, "offline", "", [11]].map((v) => ({ v }));
+  assert.deepEqual(
+    [...kept, { id: "oven", v: 300 }, { rssi: 7, v: 5 }].filter((it) => isMoved(it)),
+    [],
+  );
+  const moved = [{ v: -0.1 }, { v: "10,5" }, { id: "vat", v: 11 }, { id: 7, v: 2 }];
+  assert.deepEqual(moved.filter((it) => isMoved(it)), moved);
+  assert.deepEqual([-6, -5, 1e300].map((v) => isMoved({ v }, "a/open")), [true, false, false]);
+});
+
+Deno.test("N110 a range spares times and the names of devices, and leaves other routes alone", () => {
+  const fields = ["ts", "hour", "serial", "group", "sensor", "v"];
+  const ranges = rangesOf(
+    fields.map((field) => `{topic: a/+, field: ${field}, plausible: [0, 1]}`).join(),
+    "columns: {ts: TIMESTAMP, hour: INTEGER, serial: REAL, group: INTEGER, sensor: INTEGER, v: REAL}, " +
+      "unique: [serial], rollups: [{table: r, time: hour, by: [group], values: [v]}]",
+    "alerts: {rules: {hot: {table: t, by: sensor, value: v, above: 0}}}",
+  );
+  assert.deepEqual(movedOf(ranges, Object.fromEntries(fields.map((it) => [it, 5]))), { v: 5 });
+  assert.equal(rangesOf("{topic: b/+, plausible: [0, 1]}, {topic: a/+, unit: W}"), undefined);
+});
+
+Deno.test("N110 moving values changes the text of no other, and can be undone", async () => {
+  const { object } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.constantFrom("2024.10", "12345678901234567890", '"-127"', "true"),
+      fc.array(tie("value"), { maxLength: 3 }).map((items) => `[${items.join(", ")}]`),
+      tie("object"),
+    ),
+    object: fc.subarray(["a", "1", 'q\\"', "_invalid", "__proto__"]).chain((keys) =>
+      fc.tuple(...keys.map((key) => tie("value").map((value) => `"${key}": ${value}`)))
+    ).map((members) => `{${members}}`),
+  }));
+  const leaves = (value, path = []) =>
+    typeof value !== "object"
+      ? [path]
+      : [...Array.isArray(value) ? value.entries() : Object.entries(value)]
+        .flatMap(([step, inner]) => leaves(inner, [...path, step]));
+  const property = fc.property(object, fc.nat(), (doc, picks) => {
+    const parsed = JSON.parse(doc);
+    const all = leaves(parsed);
+    const paths = all.filter(([key], i) => key !== "_invalid" && picks >> i & 1);
+    fc.pre(paths.length > 0);
+    const stored = withValuesMoved(doc, parsed, paths);
+    const [before, after] = [new Spellings(doc), new Spellings(stored)];
+    const isNested = valueAt(JSON.parse(stored), ["_invalid", "_invalid"]) !== null;
+    for (const path of all) {
+      const moved = after.at(["_invalid", ...path]);
+      if (paths.includes(path)) {
+        assert.deepEqual([valueAt(JSON.parse(stored), path), moved], [null, before.at(path)]);
+      } else if (path[0] === "_invalid" && isNested) {
+        assert.ok([moved, after.at(path)].includes(before.at(path)));
+      } else assert.equal(after.at(path), before.at(path));
+    }
+    if (!("_invalid" in parsed)) assert.deepEqual(JSON.parse(withInvalidValues(stored)), parsed);
+  });
+  await fc.assert(property, { seed: 110, numRuns: 1_000 });
+});
+
+Deno.test("N110 a value that is only implausible is silent, also over a restart, but its topic is not", async () => {
+  await using server = await InProcessServer.start({
+    ingest: "routes: [{filter: cold/+, table: cold, columns: {temp: REAL}}, " +
+      "{filter: probe/+, table: probe, store_cleared: true, " +
+      "columns: {value: {type: REAL, from: payload}, text: {type: TEXT, from: payload}}}]",
+    alerts: "rules: {temp: {table: cold, value: temp, silent_for: 10s}, " +
+      "single: {table: probe, value: value, silent_for: 10s}, topic: {table: cold, silent_for: 10s}}",
+    more: "values: [{topic: cold/+, field: temp, plausible: [-60, 60]}, " +
+      "{topic: probe/+, plausible: [-60, 60]}]",
+  });
+  const send = (temp: number, times = 1) =>
+    server.publish(...Array(times).fill([["cold/a", { temp }], ["probe/a", temp]]).flat());
+  const firing = async () =>
+    (await server.answer("alerts")).alerts.filter(({ state }) => state === "firing")
+      .map(({ rule }) => rule).sort();
+  await server.rulesHaveRead();
+  await send(-20);
+  await send(-127, 120);
+  await server.restart();
+  await server.rulesHaveRead();
+  for (let i = 0; i < 4; i++) {
+    await server.time.pass(4 * SECOND);
+    await send(-127);
+  }
+  assert.deepEqual(await firing(), ["single", "temp"]);
+  assert.equal((await server.answer("ingest/probe/last?values=value")).rows[0].value, -20);
+  await send(-19);
+  await until("both alerts to end", async () => (await firing()).length === 0);
+});
