@@ -29,8 +29,18 @@ Deno.test("imports into new tables share a line, and each alert stands once with
   Deno.mkdirSync(SHOTS, { recursive: true });
   await browser.screenshot(`${SHOTS}advice-390.png`, 740);
 
+  await browser.click("#problems .folded li:has-text('table power') button:text-is('Mute')");
+  await browser.click("dialog button:text-is('An hour')");
+  await browser.until("#problems .folded li", "table power.*muted until");
+
   await browser.click("nav a[href='#alerts']");
   await browser.click("[data-rule=broker] > button");
   await browser.until("#alerts ul", "table water");
   assert.deepEqual((await links("#alerts") as string[]).sort(), tables);
+
+  // A muted alert stays in view when its problem has ended.
+  assert.equal(await site.act("delete-now", { subject: "table:power" }), 200);
+  await site.time.pass(5 * SECOND);
+  await browser.click("nav a[href='#overview']");
+  await browser.until("#alerts .good", "^Now: .* is deleting the rows of table power");
 });

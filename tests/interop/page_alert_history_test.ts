@@ -54,7 +54,7 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
   const open = (hash: string, more = {}) =>
     browser.open({ url: url + hash, user: "operator", password: "secret", ...PHONE, ...more });
   Deno.mkdirSync(SHOTS, { recursive: true });
-  const shot = (name: string) => browser.screenshot(`${SHOTS}alerts-${name}.png`);
+  const shot = (name: string) => browser.screenshot(`${SHOTS}alerts-${name}.png`, 1_000);
   const assertInSight = async (selector: string) => {
     const { right, bottom } = await browser.evaluate<DOMRect>(
       `document.querySelector("${selector}").getBoundingClientRect().toJSON()`,
@@ -88,6 +88,17 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     await browser.go(`${url}#tables?table=home&field=temp&topic=home/hall`);
     await browser.until(".alert-key", "^fire: above 900 .off the scale.$");
     assert.deepEqual(await browser.evaluate(RED_PIXELS), { limit: false, tint: false });
+    await browser.go(`${url}#tables?table=home&field=temp`);
+    await browser.until(".alert-key", "above -12.*an alert fired");
+    await browser.click("#plot button:text-is('Pin')");
+    await browser.go(`${url}#tables?table=home&field=leak`);
+    await browser.until("[data-kind=state] .alert-key", "^an alert fired$");
+    await browser.click("#plot button:text-is('Pin')");
+    await browser.go(`${url}#overview`);
+    await browser.until("main", "(an alert fired[^]*){2}");
+    await assertFits(browser, PHONE.width);
+    await browser.scheme("dark");
+    await shot("pins");
   });
 
   await t.step("the bars of a counter have no line for a limit on its reading", async () => {
