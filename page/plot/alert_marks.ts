@@ -98,7 +98,7 @@ function limitsOf({ data, trace: { description } }: DrawnLine, rule: Watcher): L
   });
 }
 
-/** The history has the times in which a muted alert held, once they have ended. */
+/** A muted alert counts by its readings. The history has the earlier times in which they fired it. */
 function alertsOf(rule: string): readonly (Alert & { readonly until?: string })[] {
   const read = <T>(route: string) =>
     feed<T>(`plot ${route}`, route, { everyMs: ALERTS_EVERY_MS }).body;
@@ -106,7 +106,11 @@ function alertsOf(rule: string): readonly (Alert & { readonly until?: string })[
     withQuery("alerts/history", { rule, page_size: MOST_ENDED }),
   );
   const firing = read<{ alerts: Alert[] }>(withQuery("alerts", { rule }));
-  return [...ended?.rows ?? [], ...firing?.alerts.filter(({ holds }) => holds !== false) ?? []];
+  const lasting = firing?.alerts.flatMap((alert) => {
+    const since = alert.muted_until ? alert.since_now : alert.since;
+    return since ? { ...alert, since } : [];
+  });
+  return [...ended?.rows ?? [], ...lasting ?? []];
 }
 
 function spansOf(line: DrawnLine, rule: Watcher, curve: Curve): FiredSpan[] {

@@ -26,6 +26,7 @@ export interface Alert {
   readonly muted_until?: string;
   readonly holds?: boolean;
   readonly text_now?: string;
+  readonly since_now?: string;
 }
 
 export interface FiringRule {

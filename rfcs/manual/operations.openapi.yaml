@@ -172,6 +172,7 @@ paths:
                         muted_until: {type: string, description: "Only a muted alert has this, holds and text_now."}
                         holds: {type: boolean, description: Whether the condition holds by the readings.}
                         text_now: {type: string, description: What the readings say.}
+                        since_now: {type: string, description: "When a muted alert last began by the readings, unless it has ended by them."}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/alerts/history:

@@ -43,6 +43,8 @@ export interface MutedAlert {
   /** Whether the condition holds by the readings, and the sentence that says so. */
   readonly holds: boolean;
   readonly text_now: string;
+  /** When it last began to fire by the readings. Undefined if it has ended by them. */
+  readonly since_now: string | undefined;
 }
 
 export interface WatchDependencies {
@@ -140,7 +142,8 @@ export class RuleWatch {
       ? this.terms.sentence(device, device.holds)
       : `${count} firing without a message of their own`;
     const holds = device.holds || Boolean(count);
-    return { muted_until: new Date(end).toISOString(), holds, text_now: `${says}.` };
+    const since_now = device.active ? new Date(device.since).toISOString() : undefined;
+    return { muted_until: new Date(end).toISOString(), holds, text_now: `${says}.`, since_now };
   }
 
   firing(): AlertMessage[] {

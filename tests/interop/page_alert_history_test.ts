@@ -127,6 +127,14 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     await browser.until("#alerts .good", "^Now: .* is 0");
     await shot("muted");
     assert.doesNotMatch(await browser.evaluate("document.title"), /^\(/);
+
+    // A plot shades what the readings say, and not the time between two leaks.
+    assert.equal((await firing())[0].since_now, undefined);
+    await site.time.leap(MINUTE);
+    await site.publish([SCULLERY, { leak: 1 }]);
+    await browser.until("#alerts .detail .bad", "^Now: .* is 1");
+    assert.equal(Date.parse((await firing())[0].since_now), site.now);
+    await site.publish([SCULLERY, { leak: 0 }]);
     await browser.click("#alerts button:text-is('Unmute')");
     await browser.click("#confirm");
     await until("the end of the alert", async () => (await firing()).length === 0);
