@@ -1454,7 +1454,7 @@ paths:
         "5XX": {$ref: "#/components/responses/Refused"}
     post:
       tags: [monitoring]
-      summary: Save one change of a route, a retention or a rule, and apply it.
+      summary: Save one change of a route, a retention, a rule or a value, and apply it.
       description: >-
         It needs the same rights as deleting data. A refusal has a `reason`, and its `error` is invalid, not_found, conflict,
         deletes_rows or not_stored. The body may have 64 KiB.
@@ -1466,7 +1466,7 @@ paths:
               type: object
               required: [change]
               properties:
-                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, put-back, discard-copy, delete-table]}
+                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, set-value, remove-value, put-back, discard-copy, delete-table]}
                 route:
                   type: object
                   description: >-
@@ -1479,6 +1479,7 @@ paths:
                 name: {type: string, description: The name of the rule.}
                 rule: {type: object, description: "For add-rule and replace-rule, with the keys of a rule in a configuration."}
                 was: {type: object, description: "For replace-rule, the rule as it was listed. If it has changed since, the status is 409."}
+                value: {type: object, description: "For set-value and remove-value, an entry of values. Its topic, field and by identify it."}
                 retained:
                   type: boolean
                   description: >-
@@ -2940,6 +2941,7 @@ components:
                   properties:
                     name: {type: string}
                     rule: {type: object, properties: {devices: {type: array, items: {type: string}}}, additionalProperties: {type: string}}
+              values: {type: array, items: {type: object}, description: "The saved entries of values, if there are any."}
               removed_at_restart:
                 type: array
                 items: {type: string}

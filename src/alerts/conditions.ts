@@ -4,9 +4,19 @@ import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import { numberMeant } from "../config/values/reading.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { withFewDecimals } from "../platform/text/digits.ts";
-import { quoted, visible } from "../platform/text/visible.ts";
+import { inOneLine, quoted, visible } from "../platform/text/visible.ts";
 import { jsonIn } from "../storage/notes/kind.ts";
 import { numberOf } from "../storage/tables/column_values.ts";
+import {
+  Descriptions,
+  labelOf,
+  sharedBy,
+  shownNumber,
+  shownText,
+  type ValueDescription,
+  type ValueEntry,
+  withUnit,
+} from "../topics/descriptions.ts";
 
 export type ReadingValue = string | number | boolean;
 
@@ -59,10 +69,42 @@ function limitsOf({ condition }: AlertRule): number[] {
   return limits.filter((limit) => limit !== undefined);
 }
 
-function statementOf(rule: AlertRule, device: string, value: ReadingValue | undefined): string {
-  const { name } = rule.value!;
-  const short = typeof value === "number" ? withFewDecimals(value, limitsOf(rule)) : value;
-  const shown = typeof value === "string" ? quoted(value) : short;
+const descriptions = new WeakMap<readonly ValueEntry[], Descriptions>();
+
+/** A rule without `by` does not know which device of a topic has sent a reading. */
+export function descriptionOf(
+  { value, described }: AlertRule,
+  topic: string,
+  by?: string,
+): ValueDescription {
+  if (value === undefined || described === undefined) return {};
+  const { name, source } = value;
+  if (source && "level" in source) return {};
+  const field = source?.path.join(".") ?? name.replace(/^doc\./, "");
+  const all = descriptions.getOrInsertComputed(described, () => new Descriptions(described));
+  return sharedBy(all.within(topic, field, by === undefined ? undefined : [by]));
+}
+
+/** A converted limit is rounded, but not past the reading. Others stay as they are written. */
+function shownLimit(about: ValueDescription, limit: number, value?: ReadingValue): number {
+  const shown = shownNumber(about, limit);
+  return shown === limit ? limit : withFewDecimals(shown, [shownNumber(about, Number(value))]);
+}
+
+function statementOf(
+  rule: AlertRule,
+  device: string,
+  value: ReadingValue | undefined,
+  about: ValueDescription,
+): string {
+  const name = inOneLine(about.name ?? "") || rule.value!.name;
+  const limits = limitsOf(rule).map((limit) => shownLimit(about, limit, value));
+  const described = shownText(about, value, (number) => withFewDecimals(number, limits));
+  const shown = described
+    ? inOneLine(described)
+    : typeof value === "string"
+    ? quoted(value)
+    : value;
   // The topic names a single value, and the suggested names of its columns add nothing.
   return rule.isSingleValue && (name === "number" || name === "text")
     ? `${device} is ${value === "" ? "empty" : shown}`
@@ -75,27 +117,42 @@ export function sentenceOf(
   device: string,
   value: ReadingValue | undefined,
   firing: boolean,
+  about: ValueDescription = {},
 ): string {
   const { condition, forMs } = rule;
   if (condition.kind === "silence") {
     if (!firing) return `${device} reports again`;
-    const missing = rule.value ? `no ${rule.value.name}` : "nothing";
+    const missing = rule.value ? `no ${inOneLine(about.name ?? "") || rule.value.name}` : "nothing";
     return `${device} has sent ${missing} for ${writeDuration(condition.ms)}`;
   }
   if (value === undefined && !firing) return `${device} is followed by a birth`;
-  const is = statementOf(rule, device, value);
+  const is = statementOf(rule, device, value, about);
   if (!firing || !meets(rule, value)) return is;
   const lasting = forMs ? ` for ${writeDuration(forMs)}` : "";
+  const limitText = (limit: number) =>
+    inOneLine(withUnit(`${shownLimit(about, limit, value)}`, about.unit));
   switch (condition.kind) {
     case "equals":
       return lasting ? `${is}, and has been${lasting}` : is;
     case "not_equals": {
-      const healthy = typeof value === "string" ? quoted(condition.text) : visible(condition.text);
+      const { text } = condition;
+      const [limit] = typeof value === "number" && (about.unit ?? about.scale ?? about.offset)
+        ? limitsOf(rule)
+        : [];
+      const plain = typeof value === "string"
+        ? quoted(text)
+        : limit === undefined
+        ? visible(text)
+        : limitText(limit);
+      const healthy = inOneLine(labelOf(about, text) ?? "") || plain;
       return lasting ? `${is}, and has not been ${healthy}${lasting}` : `${is}, not ${healthy}`;
     }
     case "range": {
       const { above = Infinity, below } = condition;
-      return `${is}, ${Number(value) > above ? `above ${above}` : `below ${below}`}${lasting}`;
+      const side = Number(value) > above
+        ? `above ${limitText(above)}`
+        : `below ${limitText(below!)}`;
+      return `${is}, ${side}${lasting}`;
     }
   }
 }

@@ -1,7 +1,7 @@
 /** The topics and payloads in which alerts are announced. */
 import { topicLevelOf } from "../broker/topic_level.ts";
 import { writeDuration } from "../config/values/units.ts";
-import { visible } from "../platform/text/visible.ts";
+import { inOneLine, visible } from "../platform/text/visible.ts";
 import { utf8Length } from "../storage/record.ts";
 import { ALERTS } from "../topics/filter.ts";
 import type { ReadingValue } from "./conditions.ts";
@@ -35,7 +35,7 @@ export function alertTopicOf(rule: string, { topic, by }: DeviceName): string {
 /** Returns what the `text` of a message begins with. That text is one line. */
 export function headingOf(rule: string, title: string | undefined, firing: boolean): string {
   if (title === undefined) return `${firing ? "Alert" : "Resolved"} ${rule}`;
-  const line = title.replace(/[\p{Cc}\s]+/gu, " ").trim();
+  const line = inOneLine(title);
   return firing ? line : `Resolved: ${line}`;
 }
 

@@ -1,7 +1,7 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { memory } from "../platform/memory/account.ts";
 import { isAlert } from "../topics/filter.ts";
-import { meets, type ReadingValue, sentenceOf, subjectsOf } from "./conditions.ts";
+import { descriptionOf, meets, type ReadingValue, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { endExpected, expectListed } from "./listed_devices.ts";
 import { deviceText } from "./messages.ts";
@@ -408,6 +408,9 @@ function termsOf(rule: AlertRule): WatchTerms {
     subjects: subjectsOf(rule),
     notesAll: rule.devices !== undefined,
     silentForMs: rule.condition.kind === "silence" ? rule.condition.ms : undefined,
-    sentence: (device, firing) => sentenceOf(rule, deviceText(device), device.value, firing),
+    sentence: (device, firing) => {
+      const about = descriptionOf(rule, device.topic, device.by);
+      return sentenceOf(rule, deviceText(device), device.value, firing, about);
+    },
   };
 }

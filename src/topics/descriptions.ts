@@ -39,6 +39,15 @@ export function fieldName(path: FieldPath): string {
     .join("");
 }
 
+/** Compares two names of a field, each of which may be a path or the name of a column. */
+export function isSameField(one: string, other: string): boolean {
+  const plain = (name: string) =>
+    name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
+  return plain(one) === plain(other);
+}
+
+const isAbout = ({ path }: ValueEntry, field: string) => isSameField(path.join("."), field);
+
 /** Gives the births of a Sparkplug node or device the topic of its data. */
 export function describedTopic(topicOrFilter: string): string {
   return topicOrFilter.replace(/^((?:spBv1\.0|\+)\/[^/]*\/[ND])BIRTH\//, "$1DATA/");
@@ -82,12 +91,12 @@ export class Descriptions {
   /**
    * Returns the entries for one value, with the most specific first. That one describes it, and the
    * first that has `plausible` gives its range.
-   * @param field as `fieldName` writes it
+   * @param field a path, or the name that a column would have
    * @param by the texts that tell the value's device or tag from the others of its topic
    */
   of(topic: string, field: string, by: readonly string[] = []): ValueEntry[] {
     return this.covering(topic).filter((entry) =>
-      (entry.by === undefined || by.includes(entry.by)) && fieldName(entry.path) === field
+      (entry.by === undefined || by.includes(entry.by)) && isAbout(entry, field)
     );
   }
 
@@ -99,7 +108,7 @@ export class Descriptions {
     const own = describedTopic(filter);
     const entries = (hasWildcard(own) ? this.touching([own]) : this.covering(own)).filter((entry) =>
       (entry.by === undefined || by?.includes(entry.by) !== false) &&
-      fieldName(entry.path) === field
+      isAbout(entry, field)
     );
     const last = entries.findIndex((entry) =>
       (entry.by === undefined || by !== undefined) && covers(describedTopic(entry.topic), own)
@@ -150,12 +159,24 @@ function stateKey(text: string): string | number {
 
 export function labelOf(
   { labels = [] }: ValueDescription = {},
-  raw: string | number | boolean,
+  raw: unknown,
 ): string | undefined {
   const text = String(raw);
   const found = labels.find(([each]) => each === text) ??
     labels.find(([each]) => stateKey(each) === stateKey(text));
   return found?.[1];
+}
+
+/** Returns a reading as people read it: its label, or its number in the unit. */
+export function shownText(
+  description: ValueDescription | undefined,
+  raw: string | number | boolean | undefined,
+  format: (shown: number) => string | number = String,
+): string | undefined {
+  return labelOf(description, raw) ??
+    (typeof raw === "number"
+      ? withUnit(`${format(shownNumber(description, raw))}`, description?.unit)
+      : undefined);
 }
 
 export function withUnit(text: string, unit = ""): string {

@@ -1,9 +1,10 @@
 /** The changes that the page can ask for, and the list of what is saved. */
 import { type Block, routesIn, type Settings } from "../settings.ts";
+import { asJson } from "../values/kinds.ts";
 import { reason } from "../walk.ts";
-import { editsFileOf, savedRules, savedTables } from "./saved.ts";
+import { editsFileOf, savedRules, savedTables, savedValues } from "./saved.ts";
 
-/** A route or a rule, with the keys that it has in a configuration. */
+/** A route, a rule or an entry of `values`, with the keys that it has in a configuration. */
 export type SavedKeys = Readonly<Record<string, unknown>>;
 
 export type FileChange =
@@ -19,7 +20,10 @@ export type FileChange =
     /** The rule that the operator began with. */
     readonly was: SavedKeys;
   }
-  | { readonly change: "remove-rule"; readonly name: string };
+  | { readonly change: "remove-rule"; readonly name: string }
+  /** The entry's `topic`, `field` and `by` say which one it replaces or removes. */
+  | { readonly change: "set-value"; readonly value: SavedKeys }
+  | { readonly change: "remove-value"; readonly value: SavedKeys };
 
 export type EditsChange =
   | FileChange
@@ -90,6 +94,9 @@ export function listOfSaved(written: Settings, inForce: Settings) {
     retention_period: block.settings.get("retention_period")!.text,
   });
   const kept = new Set(routesIn(written).map((route) => route.text("table")));
+  const values = savedValues(written).map(({ settings }) =>
+    Object.fromEntries(settings.entries().map(([name, setting]) => [name, asJson(setting)]))
+  );
   return {
     file: editsFileOf(written),
     tables: [...savedTables(written).values()].map((routes) => ({
@@ -99,6 +106,7 @@ export function listOfSaved(written: Settings, inForce: Settings) {
     })),
     rules: savedRules(written)
       .map((rule) => ({ name: rule.name, rule: writtenKeys(rule) })),
+    ...values.length > 0 && { values },
     removed_at_restart: [...savedTables(inForce).keys()].filter((table) => !kept.has(table)),
   };
 }

@@ -9,6 +9,7 @@ import { nodeOf, under } from "./nodes.ts";
 import { parsing } from "./parsing.ts";
 import { isSaved } from "./saved.ts";
 import { routesTo, SavedRoutes } from "./saved_routes.ts";
+import { SavedValues } from "./saved_values.ts";
 
 const HEADING = "# The web page saves its tables and alerts here. " +
   "Keep this file with the configuration.\n";
@@ -44,6 +45,10 @@ class EditsDocument {
     return under(under(this.#root, "alerts", YAMLMap), "rules", YAMLMap);
   }
 
+  values(): SavedValues {
+    return new SavedValues(under(this.#root, "values", YAMLSeq), this.settings);
+  }
+
   /** @param other a document whose comments are kept too */
   *text(other?: EditsDocument): Steps<string> {
     // Below `rules: {}`, a paused rule could not be resumed by deleting its `#`.
@@ -52,6 +57,9 @@ class EditsDocument {
       if (!isCollection(list) || list.items.length > 0) continue;
       this.#root.setIn(path, Object.assign(new Scalar(""), { type: Scalar.PLAIN }));
     }
+    // Releases before this key refuse it, even if it is empty.
+    const values = this.#root.get("values");
+    if (isCollection(values) && values.items.length === 0) this.#root.delete("values");
     const text = yield* withComments(this.#text, this.#unchanged, this.#printed());
     return other === undefined ? text : yield* withComments(other.#text, text, text);
   }
@@ -74,12 +82,14 @@ export function* rewritten(text: string, settings: Settings, change: FileChange)
   if ("name" in change) changeRules(document.rules(), settings, change);
   else if (change.change === "add-route") document.routes().add(change.route);
   else if (change.change === "remove-route") document.routes().remove(change.table, change.filter);
+  else if (change.change === "set-value") document.values().set(change.value);
+  else if (change.change === "remove-value") document.values().remove(change.value);
   else document.routes().setRetention(change.table, change.retention_period);
   return yield* document.text();
 }
 
 /**
- * Adds the routes and rules of a lost file to what has been saved since.
+ * Adds the routes, rules and values of a lost file to what has been saved since.
  * @throws ChangeRefused
  */
 export function* withCopy(
@@ -92,6 +102,7 @@ export function* withCopy(
   const document = yield* EditsDocument.read(text, settings);
   const lost = yield* EditsDocument.read(copy, ofCopy);
   document.routes().addAll(lost.routes());
+  document.values().addAll(lost.values());
   const rules = document.rules();
   for (const pair of lost.rules().items) {
     const name = isScalar(pair.key) ? pair.key.value : pair.key;

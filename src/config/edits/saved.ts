@@ -35,3 +35,7 @@ export function ownTables(settings: Settings): Map<string, Block[]> {
 export function savedRules(settings: Settings): Block[] {
   return rulesIn(settings).filter((rule) => isSaved(settings, rule));
 }
+
+export function savedValues(settings: Settings): Block[] {
+  return settings.list("values").filter((entry) => isSaved(settings, entry));
+}

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import type { ValueEntry } from "../../topics/descriptions.ts";
 import { isSaved } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { columnName } from "../ingest/names.ts";
@@ -15,6 +16,7 @@ import { type Block, routesByTable, routesIn, type Settings } from "../settings.
 import { numberMeant } from "../values/reading.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { resolveTable } from "./table.ts";
+import { descriptionsOf } from "./values.ts";
 
 export interface AlertsConfiguration extends Fields<"alerts"> {
   readonly rules: readonly AlertRule[];
@@ -47,6 +49,8 @@ export interface AlertRule
   readonly isSingleValue: boolean;
   /** The filters of the table's routes. */
   readonly filters: readonly string[];
+  /** The entries of `values` for the topics of the table, if there are any. */
+  readonly described?: readonly ValueEntry[];
 }
 
 /** A column of the table, or a key of the payloads if `type` is undefined. */
@@ -58,7 +62,8 @@ export interface RuleColumn {
 }
 
 /** A table, and what its routes mean for the rules on it. */
-interface RoutedTable extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters"> {
+interface RoutedTable
+  extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters" | "described"> {
   readonly table: IngestTable;
   readonly storesCleared: boolean;
 }
@@ -105,7 +110,12 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
   const block = settings.blocks.get("alerts");
   if (block === undefined) return undefined;
   const fields = fieldsOf(block, "alerts");
-  const tables = routedTables(settings);
+  const tables = new Map(
+    routedTables(settings).entries().map(([name, table]) => {
+      const described = descriptionsOf(settings).touching(table.filters);
+      return [name, described.length > 0 ? { ...table, described } : table];
+    }),
+  );
   const rules = block.list("rules").map((rule) => resolveRule(rule, tables, fields));
   return { ...fields, rules, ...isSaved(settings, block) && { isImplied: true } };
 }

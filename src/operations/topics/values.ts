@@ -1,5 +1,7 @@
 /** Names the values of a JSON document, and reads them as numbers. The page uses this file too. */
 
+export { isSameField } from "../../topics/descriptions.ts";
+
 export const DEEPEST = 8;
 const LONGEST_NAME = 200;
 
@@ -64,11 +66,4 @@ export function numberOf(sent: PayloadValue): number | undefined {
 /** Returns true for the name or path of a plain value in a list, such as `nrg[11]`. */
 export function isListItem(name: string): boolean {
   return /\[\d+\]$/.test(name);
-}
-
-/** Compares two names of a field, each of which may be a path or the name of a column. */
-export function isSameField(one: string, other: string): boolean {
-  const plain = (name: string) =>
-    name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
-  return plain(one) === plain(other);
 }

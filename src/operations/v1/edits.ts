@@ -1,4 +1,4 @@
-/** The route `edits`, which lists and changes the routes and rules that the page has saved. */
+/** The route `edits`, which lists and changes the routes, rules and values that the page has saved. */
 import { ChangeRefused, type EditsChange, type EditsStore } from "../../config/edits/change.ts";
 import { EDITS_KEY } from "../../config/edits/saved.ts";
 import { failureResponse, HttpError, jsonResponse } from "../../listeners/http/message.ts";
@@ -16,13 +16,15 @@ const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
   "add-rule": ["name", "rule"],
   "replace-rule": ["name", "rule", "was"],
   "remove-rule": ["name"],
+  "set-value": ["value"],
+  "remove-value": ["value"],
   "put-back": [],
   "discard-copy": [],
   "delete-table": ["table"],
 };
 
 /** The other keys of a change hold texts. */
-const OBJECTS = ["route", "rule", "was"];
+const OBJECTS = ["route", "rule", "was", "value"];
 
 const WITH_RETAINED = ["add-route", "add-rule", "replace-rule", "put-back"];
 
@@ -113,4 +115,5 @@ function describe(change: EditsChange, logged: Record<string, string | number>):
     Object.assign(logged, { table: change.route.table, filter: change.route.filter });
   }
   if ("rule" in change) logged.rule = JSON.stringify(change.rule);
+  if ("value" in change) logged.value = JSON.stringify(change.value);
 }

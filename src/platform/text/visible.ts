@@ -15,6 +15,10 @@ function escape(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
+export function inOneLine(text: string): string {
+  return text.replace(/[\p{Cc}\s]+/gu, " ").trim();
+}
+
 export function visibleJson(value: unknown): string {
   return visible(JSON.stringify(value));
 }

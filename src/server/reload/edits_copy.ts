@@ -5,7 +5,13 @@
 import { isDeepStrictEqual } from "node:util";
 import { MARK, markIn, waitsBeside, withoutMark } from "../../config/edits/missing.ts";
 import { tableWithRoutes } from "../../config/edits/route_keys.ts";
-import { editsFileOf, ownTables, savedRules, savedTables } from "../../config/edits/saved.ts";
+import {
+  editsFileOf,
+  ownTables,
+  savedRules,
+  savedTables,
+  savedValues,
+} from "../../config/edits/saved.ts";
 import { routesByTable, routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
@@ -55,8 +61,8 @@ export class EditsCopy {
   /** Returns the copy if it waits beside a file with this text. A missing file has none. */
   waitingBeside(text: string): FileCopy | undefined {
     const copy = this.#copy;
-    if (copy === undefined || copy.tables.length + copy.rules.length === 0) return undefined;
-    return waitsBeside(copy, markIn(text)) ? copy : undefined;
+    const isWorthIt = copy && (copy.tables.length + copy.rules.length > 0 || copy.hasValues);
+    return isWorthIt && waitsBeside(copy, markIn(text)) ? copy : undefined;
   }
 
   get waiting(): FileCopy | undefined {
@@ -101,7 +107,8 @@ export class EditsCopy {
     const rows = await this.#changedTables();
     const isReplaced = text !== "" && text !== this.#copy?.text && !this.waitingBeside(text);
     const rules = savedRules(written).map(({ name }) => name);
-    const copy = { text, tables: [...savedTables(written).keys()], rules };
+    const tables = [...savedTables(written).keys()];
+    const copy = { text, tables, rules, ...savedValues(written).length > 0 && { hasValues: true } };
     if (isReplaced) rows.push(copies.row(TOPIC, copy));
     if (rows.length > 0) await storeRows(provider, rows);
     if (isReplaced) this.#copy = copy;

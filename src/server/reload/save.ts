@@ -199,7 +199,7 @@ function inTermsOfForm(change: SavedChange, faults: readonly ConfigurationFault[
   }
   return faults.slice(0, 3).map(({ text }) =>
     ("name" in change ? text.replace(`alerts.rules.${change.name}.`, "") : text)
-      .replace(/^(alerts\.rules|ingest\.routes\[\d+\](\.rollups\[\d+\])?)\./, "")
+      .replace(/^(alerts\.rules|values\[\d+\]|ingest\.routes\[\d+\](\.rollups\[\d+\])?)\./, "")
   ).join(". ");
 }
 
