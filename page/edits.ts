@@ -1,4 +1,4 @@
-// Reads and changes the file in which the page saves routes and alert rules.
+// Reads and changes the file in which the page saves routes, alert rules and descriptions of values.
 import { closedNote, code, SAVING } from "./closed.ts";
 import { closeDialog, notify } from "./dialogs.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
@@ -28,6 +28,15 @@ export interface SavedRule {
   readonly rule: RuleKeys;
 }
 
+/** An entry of `values`, with the keys that it has in a configuration. */
+export interface SavedValue
+  extends Readonly<Partial<Record<"field" | "by" | "name" | "unit" | "scale" | "kind", string>>> {
+  readonly topic: string;
+  readonly offset?: string | number;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly plausible?: readonly string[];
+}
+
 export interface SavedRetention {
   readonly table: string;
   readonly retention_period: string;
@@ -42,6 +51,7 @@ interface Saved {
   readonly file: string;
   readonly tables: readonly SavedTable[];
   readonly rules: readonly SavedRule[];
+  readonly values?: readonly SavedValue[];
   /** The tables that have lost their last route, and go on storing until a restart. */
   readonly removed_at_restart: readonly string[];
   /** What the database's copy has, while the file is missing. */
@@ -56,6 +66,7 @@ type Edit =
   | { change: "add-rule"; name: string; rule: RuleKeys }
   | { change: "replace-rule"; name: string; rule: RuleKeys; was: RuleKeys }
   | { change: "remove-rule"; name: string }
+  | { change: "set-value" | "remove-value"; value: SavedValue }
   | { change: "put-back" | "discard-copy" }
   | { change: "delete-table"; table: string; delete_rows: true };
 
@@ -63,6 +74,7 @@ type Edit =
 const REMOVALS: Partial<Record<Edit["change"], string>> = {
   "remove-route": "Remove",
   "remove-rule": "Remove",
+  "remove-value": "Remove",
   "discard-copy": "Discard",
   "delete-table": "Delete for good",
 };

@@ -28,8 +28,9 @@ function withSilences({ changes, silences = [] }: Trace): StateChange[] {
 function columnsOf(
   { name, data: { kind, field, bucketMs, per }, trace }: DrawnLine,
 ): ExportColumn[] {
+  const { name: value = field, unit } = trace.description ?? {};
   const column = (suffix: string, figure: "value" | "min" | "max"): ExportColumn => [
-    `${name} ${field}${suffix}`,
+    `${name} ${value}${suffix}${unit ? ` (${unit})` : ""}`,
     // Sums and means have the noise of binary arithmetic in their last digits.
     trace.points.map((
       point,
@@ -38,7 +39,7 @@ function columnsOf(
       Number(point[figure].toPrecision(figure === "value" && (bucketMs || per) ? 12 : 15)),
     ]),
   ];
-  if (kind === "state") return [[`${name} ${field}`, withSilences(trace), !isLabel(field)]];
+  if (kind === "state") return [[`${name} ${value}`, withSilences(trace), !isLabel(field)]];
   if (per) return [column(` per ${per}`, "value")];
   return bucketMs
     ? [column(" mean", "value"), column(" min", "min"), column(" max", "max")]

@@ -1,4 +1,5 @@
 // Names an outlier below its plot, with the way to its row.
+import { withUnit } from "../../src/topics/descriptions.ts";
 import { type Content, h } from "../dom.ts";
 import { inLegend } from "../figures.ts";
 import { showReading } from "../rows.ts";
@@ -7,7 +8,8 @@ import type { DrawnLine } from "./picture.ts";
 import { HOUR_MS } from "./plot.ts";
 
 /** Opens the row within the reading's bucket, because the same value may be right at another time. */
-function showRow({ source, trace, data }: DrawnLine, { point, value }: Outlier): void {
+function showRow({ source, trace, data }: DrawnLine, { point, isHigh }: Outlier): void {
+  const value = trace.raw!.points[trace.points.indexOf(point)][isHigh ? "max" : "min"];
   const from = point.start ?? point.at;
   const { field, bucketMs = 1, timeColumn } = data;
   // A long bucket gains an hour when the clocks go back.
@@ -29,7 +31,9 @@ export function outlierNote(line: DrawnLine, outlier: Outlier, when: string): Co
   return h(
     "p.absurd",
     null,
-    `${isHigh ? "▲" : "▼"} ${inLegend(value)} is off the scale: ${label}, ${when}. `,
+    `${isHigh ? "▲" : "▼"} ${
+      withUnit(inLegend(value), trace.description?.unit)
+    } is off the scale: ${label}, ${when}. `,
     trace.rows &&
       h("button.plain.link", { onclick: () => showRow(line, outlier) }, "Show the reading"),
   );

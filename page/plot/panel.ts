@@ -1,4 +1,5 @@
 // Draws a plot. Sources that can share an axis get one chart, and the others stand below it.
+import type { ValueDescription } from "../../src/topics/descriptions.ts";
 import { chart, MOST_LINES } from "../chart.ts";
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
@@ -8,6 +9,7 @@ import { waiting } from "../table.ts";
 import { withAlertMarks } from "./alert_marks.ts";
 import { barsPicture } from "./bars.ts";
 import { setRange } from "./controls.ts";
+import { describedData, describedName, knownValues, unitOf, withKind } from "./described.ts";
 import { linesPicture } from "./lines.ts";
 import type { DrawnLine, Picture, PlotLine, TimeSpan } from "./picture.ts";
 import { absentDevices, briefFormat, silenceMark, staleMark } from "./pin_values.ts";
@@ -17,20 +19,27 @@ import { timelinePicture } from "./timeline.ts";
 import { TOPIC_READERS } from "./topic_source.ts";
 import type { SourceData } from "./traces.ts";
 
-/** Returns the data of a plot's source, and keeps it up to date. */
+/**
+ * Returns the data of a plot's source in its unit, and keeps it up to date.
+ * @param common describes all its devices, in place of their own entries
+ */
 export function sourceFeed(
   { sources, from, to, per }: Plot,
   index: number,
   id = "",
+  common?: ValueDescription,
 ): Feed<SourceData> {
-  const source = sources[index];
+  const values = knownValues(sources[index]);
+  if (values === undefined) return {};
+  const source = withKind(sources[index], values);
   const range = { from, to, per };
   const read = source.source ? TOPIC_READERS[source.source] : fromColumn;
-  return computed<TableData>(
+  const { body, ...rest } = computed<TableData>(
     JSON.stringify([id, { ...source, line: undefined }]),
     JSON.stringify([source, range]),
     (before) => before?.update?.() ?? read(source, range),
   );
+  return { ...rest, body: body && describedData(body, source, values, common) };
 }
 
 interface ChartGroup {
@@ -56,13 +65,16 @@ function sharesAxis(a: SourceData, b: SourceData): boolean {
     (a.kind === "state" || large <= 100 || large <= 10 * small);
 }
 
+const nameOf = (data: SourceData) => describedName(data) ?? data.field;
+
 /** Lists the lines of one chart. If they are too many, the sources take turns in getting one. */
 function linesOf(sources: readonly SourceLines[], hasOthers: boolean): PlotLine[] {
   const all = sources.flatMap((each) => {
-    const { names, field, kind } = each.data;
+    const { names, kind } = each.data;
+    const field = nameOf(each.data);
     const shown = kind === "state" ? names : shownLines(each.source, names);
     const isAlike = !hasOthers || each.data.isSingle ||
-      sources.length > 1 && sources.every(({ data }) => data.field === field);
+      sources.length > 1 && sources.every(({ data }) => nameOf(data) === field);
     return names.map((name) => ({
       ...each,
       name,
@@ -168,18 +180,20 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
   const isLarge = look.size === "large";
   const { units } = look;
   const { curve, headline, legend, note, below } = picture;
-  const [unit, ...otherUnits] = new Set(lines.map(({ index }) => units[index] ?? ""));
+  const [unit, ...otherUnits] = new Set(
+    drawn.map(({ index, trace }) => unitOf(trace, units[index])),
+  );
   const sharedUnit = otherUnits.length === 0 && !curve.isTimeline ? unit : "";
   // A live plot has only what came while it was open, so its figures would say little.
   const isLive = plot.sources[0].source === "live";
   const figures = isLive ? [] : picture.figures;
   const { pointedAt } = state;
   const at = pointedAt! >= curve.from && pointedAt! <= curve.to ? pointedAt : undefined;
-  const fields = [...new Set(lines.map(({ data }) => data.field))].join(", ");
+  const fields = [...new Set(lines.map(({ data }) => nameOf(data)))].join(", ");
   const reading = (line: PlotLine, digits = inLegend) => {
     const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
     if (!shown) return "–";
-    const unit = units[line.index];
+    const unit = unitOf(shown.trace, units[line.index]);
     const format: typeof inLegend = isLarge
       ? (value, decimals) => withUnit(digits(value, decimals), unit)
       : briefFormat(shown, unit);

@@ -2,13 +2,16 @@
 // `name` and a `unit` for each source, and the browser keeps it.
 import { closeDialog, notify, showDetails, snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
+import { maySave } from "../edits.ts";
 import { fullTime } from "../figures.ts";
 import { notes } from "../open_table.ts";
 import { PAGE_PATH, place, setQuery, state, storage, withQuery } from "../state.ts";
 import { rangeLabel } from "./controls.ts";
+import { describedName, knownValues, withKind } from "./described.ts";
 import { plotBody, sourceFeed } from "./panel.ts";
 import { labelsIn, linkTo, type Plot, plotIn, type PlotLabels } from "./plot.ts";
 import type { SourceData } from "./traces.ts";
+import { describeValues } from "./value_form.ts";
 
 /** The pins while the browser refuses to store them. */
 let unstored: string[] = [];
@@ -32,6 +35,9 @@ function readPin(pin: string) {
   return { plot: plotIn(query), ...labelsIn(query) };
 }
 
+const replacePin = (pin: string, edited: string, done: string) =>
+  storePins(storedPins().map((each) => each === pin ? edited : each), done);
+
 function editPin(pin: string): void {
   const { plot, name, units } = readPin(pin);
   const labels = ["Name", ...plot.sources.map(({ field }) => `Unit of ${field}`)];
@@ -42,17 +48,31 @@ function editPin(pin: string): void {
   };
   const onclick = () => {
     const [name, ...units] = texts.map((text) => text.trim());
-    const edited = linkTo(plot, { name, units });
-    storePins(storedPins().map((each) => each === pin ? edited : each), "The pin was saved.");
+    replacePin(pin, linkTo(plot, { name, units }), "The pin was saved.");
     closeDialog();
   };
   const buttons = h("button", { id: "confirm", onclick }, "Save");
   showDetails("Name and unit", () => ({ more: labels.map(input), buttons }));
 }
 
+/** Who may save describes the value for everyone, and can still name the pin. */
+function describePin(pin: string, all: readonly (SourceData | undefined)[]): void {
+  if (!maySave() || !all.some(Boolean)) return editPin(pin);
+  const { plot, ...labels } = readPin(pin);
+  const onNewKind = (index: number) => {
+    const source = { ...plot.sources[index], kind: undefined, figure: undefined };
+    const sources = plot.sources.with(index, source);
+    replacePin(pin, linkTo({ ...plot, sources }, labels), "The pin was saved.");
+  };
+  const beside = h("button", { type: "button", onclick: () => editPin(pin) }, "Only this pin");
+  describeValues(plot.sources, all, { onNewKind, beside, units: labels.units });
+}
+
 export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
-  const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
+  const sources = plot.sources.map((source, i) =>
+    withKind(source, knownValues(source)) === source ? { ...source, kind: data[i]?.kind } : source
+  );
   const pin = linkTo({ ...plot, sources }, labels);
   const pins = storedPins();
   const others = pins.filter((each) => linkTo(readPin(each).plot) !== linkTo(readPin(pin).plot));
@@ -65,13 +85,17 @@ export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotL
   return h("button", { key: "pin", disabled, onclick }, isPinned ? "Unpin" : "Pin");
 }
 
-function pinnedPlot(pin: string, buttons: Content): Content {
+function pinnedPlot(pin: string, buttons: (describe: () => void) => Content): Content {
   const { plot, name, units } = readPin(pin);
   const feeds = plot.sources.map((_, index) => sourceFeed(plot, index, pin));
-  const fields = [...new Set(plot.sources.map(({ field }) => field))].join(", ");
+  const all = feeds.map(({ body }) => body);
+  const named = all.map((data) => data && describedName(data));
+  const fields = [...new Set(plot.sources.map(({ field }, i) => named[i] ?? field))].join(", ");
   const places = [...new Set(plot.sources.map(({ table, topic, is }) => is ?? topic ?? table))]
     .join(", ");
-  const isNamedByTopics = feeds.every(({ body }, i) => body?.isSingle && plot.sources[i].topic);
+  const isNamedByTopics = all.every((data, i) =>
+    data?.isSingle && plot.sources[i].topic && !named[i]
+  );
   const range = plot.sources[0].source === "live"
     ? "live"
     : plot.to
@@ -90,7 +114,7 @@ function pinnedPlot(pin: string, buttons: Content): Content {
         name || (isNamedByTopics ? places : [fields, h("span.quiet", null, ` ${places}`)]),
       ),
       h("span", null, range),
-      buttons,
+      buttons(() => describePin(pin, all)),
     ),
     plotBody(plot, feeds, { size: "pin", units }),
     notes({ notes: feeds.flatMap(({ body }) => body?.notes ?? []) }),
@@ -118,11 +142,11 @@ export function pinnedPlots(): Content {
   };
   const button = (label: string, sign: string, onclick: () => void) =>
     h("button.plain", { "aria-label": label, title: label, onclick }, sign);
-  const buttons = (pin: string, i: number) =>
+  const buttons = (pin: string, i: number, describe: () => void) =>
     linked.length === 0 && [
       i > 0 && button("Move forward", "‹", () =>
         storePins(pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved.")),
-      button("Name and unit", "✎", () => editPin(pin)),
+      button("Name and unit", "✎", describe),
       button("Unpin", "×", () => storePins(pins.toSpliced(i, 1), "The plot was unpinned.")),
     ];
   return pins.length > 0 && h(
@@ -140,7 +164,11 @@ export function pinnedPlots(): Content {
           : h("button", { onclick: () => showLink(pins) }, "Link"),
       ),
     ),
-    h("div.pins", null, pins.map((pin, i) => pinnedPlot(pin, buttons(pin, i)))),
+    h(
+      "div.pins",
+      null,
+      pins.map((pin, i) => pinnedPlot(pin, (describe) => buttons(pin, i, describe))),
+    ),
   );
 }
 

@@ -7,6 +7,7 @@ import { place, setQuery } from "../state.ts";
 import { ruleButton } from "../views/new_rule.ts";
 import { addButton } from "./add_value.ts";
 import { rangeControls } from "./controls.ts";
+import { describedName, knownValues, withKind } from "./described.ts";
 import { plotExportButton } from "./export.ts";
 import { chartsOf, plotBody, sourceFeed } from "./panel.ts";
 import { pinButton } from "./pins.ts";
@@ -21,6 +22,7 @@ import {
   setAdded,
 } from "./plot.ts";
 import { NO_STATE, type SourceData } from "./traces.ts";
+import { describeValues } from "./value_form.ts";
 
 const capital = (word: string) => word[0].toUpperCase() + word.slice(1);
 
@@ -36,7 +38,8 @@ const KIND_CHOICES: Record<string, readonly [label: string, Pick<PlotSource, "ki
   };
 
 function kindChoice(plot: Plot, index: number, data: SourceData | undefined): Content {
-  const figure = figureOf(plot.sources[index]);
+  const source = plot.sources[index];
+  const figure = figureOf(withKind(source, knownValues(source)));
   return data && !data.isText && h(
     "select",
     {
@@ -48,6 +51,19 @@ function kindChoice(plot: Plot, index: number, data: SourceData | undefined): Co
     },
     Object.entries(KIND_CHOICES).map(([value, [label]]) => h("option", { value }, label)),
   );
+}
+
+function pencil(plot: Plot, all: readonly (SourceData | undefined)[]): Content {
+  const onNewKind = (index: number) =>
+    changeSource(plot, index, { kind: undefined, figure: undefined });
+  const onclick = () => describeValues(plot.sources, all, { onNewKind });
+  const label = "Name and unit";
+  return all.some(Boolean) &&
+    h(
+      "button",
+      { key: "describe", id: "describe", "aria-label": label, title: label, onclick },
+      "✎",
+    );
 }
 
 function addedValue(plot: Plot, index: number, data: SourceData | undefined): Content {
@@ -92,7 +108,8 @@ export function plotSectionOf(
   const data = feeds[0].body;
   const per = all.find(({ per }) => per)?.per;
   const isLive = first.source === "live";
-  const trace = data?.traces[0];
+  const trace = data?.traces[0]?.raw;
+  const name = labels.name || plot.sources.length === 1 && data && describedName(data);
   const state = trace?.changes.findLast(([, state]) => state !== NO_STATE)?.[1];
   const value = state ?? trace?.points.at(-1)?.last ?? lastValue;
   const hasOtherNumbers = !!trace?.points.some(({ min, max }) =>
@@ -112,7 +129,7 @@ export function plotSectionOf(
     h(
       "div.panel.large",
       { class: !data ? "unknown" : isLive && "live" },
-      labels.name !== "" && h("h3", { key: "name" }, labels.name),
+      name && h("h3", { key: "name" }, name),
       plotBody(plot, feeds, { size: "large", units: labels.units }),
     ),
     h(
@@ -122,6 +139,7 @@ export function plotSectionOf(
         "div.ranges.fields",
         null,
         kindChoice(plot, 0, data),
+        pencil(plot, feeds.map(({ body }) => body)),
         per &&
           Object.keys(PERIODS).map((each) =>
             h("button", {

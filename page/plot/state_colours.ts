@@ -27,7 +27,9 @@ function hashOf(text: string): number {
   return hash >>> 0;
 }
 
-function wishOf(field: string, state: string): string {
+/** A label does not change the colour of its state. */
+function wishOf({ data: { field }, trace }: DrawnLine, shown: string): string {
+  const state = trace.description?.labels?.find(([, label]) => label === shown)?.[0] ?? shown;
   // A contact is true while its door is shut.
   if (/contact$/i.test(field) && /^(true|false)$/.test(state)) {
     return state === "true" ? PALE : COLOURS[0];
@@ -61,12 +63,12 @@ export function stateColours(
   shown: readonly { readonly line: DrawnLine; readonly state: string }[],
 ): (line: DrawnLine, state: string) => string {
   // Each source may have its own pale state. Any other colour means one name in the whole chart.
-  const idOf = ({ data: { field }, index }: DrawnLine, state: string) => {
-    const wish = wishOf(field, state);
-    return `${wish === PALE ? index : ""}.${hashOf(`${wish} ${state}`).toString(36)}`;
+  const idOf = (line: DrawnLine, state: string) => {
+    const wish = wishOf(line, state);
+    return `${wish === PALE ? line.index : ""}.${hashOf(`${wish} ${state}`).toString(36)}`;
   };
   const wishes = new Map(
-    shown.map(({ line, state }) => [idOf(line, state), wishOf(line.data.field, state)]),
+    shown.map(({ line, state }) => [idOf(line, state), wishOf(line, state)]),
   );
   const sources = lines.map(({ source: { table, topic, is }, data }) =>
     [table, topic, is, data.field].join()

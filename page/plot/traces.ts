@@ -53,6 +53,8 @@ export interface Trace {
   readonly birthTopic?: string;
   /** What `values` says about the trace. Its points and states have been converted by it. */
   readonly description?: ValueDescription;
+  /** The trace as it was read. */
+  readonly raw?: Trace;
 }
 
 /** A device whose last reading is older than the range. */

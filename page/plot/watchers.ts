@@ -26,10 +26,13 @@ export interface PlottedTable extends TableRow {
   readonly rules: readonly Watcher[];
 }
 
-/** Polls a table with its rules and descriptions. These can be many, and seldom change. */
+/** Rules and descriptions can be many, and a save reads them again anyway. */
+export const SELDOM = { everyMs: 15_000 };
+
+/** Polls a table with its rules and descriptions. */
 export function plottedTable(name: string): Feed<unknown> & { readonly table?: PlottedTable } {
   const route = withQuery("ingest", { filter: name, _plotted: name, page_size: 500 });
-  const answer = feed<{ rows: PlottedTable[] }>(route, route, { everyMs: 15_000 });
+  const answer = feed<{ rows: PlottedTable[] }>(route, route, SELDOM);
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
 }
 

@@ -31,7 +31,10 @@ import {
   columnFor,
   conditionFields,
   conditionKeys,
+  type DraftCondition,
   KEEP_FIRING,
+  namedSubject,
+  ON_LIMITS,
   type RuleDraft,
   type RuleScope,
   scopeFields,
@@ -42,7 +45,7 @@ import {
 } from "./rule_form.ts";
 import { unusedName } from "./rule_name.ts";
 import { fieldsFor, firstRowNote, previewFeed, previewSection } from "./rule_preview.ts";
-import { missingChoice, type RuleCondition, ruleSentence } from "./rule_sentence.ts";
+import { missingChoice, ruleSentence } from "./rule_sentence.ts";
 import { SilenceOffer, timeColumn, whyNoSilence } from "./silence_offer.ts";
 
 /** Follows a valid `for`, so that a mistyped period is refused only for the key that has it. */
@@ -200,10 +203,8 @@ function addRule(source: OpenTable, plotted: Plotted): void {
   const { offered, first, usualLimit } = conditionsFor(source, plotted);
   if (whyNoSilence(source) === undefined) offered.push("silent_for");
   let draft = firstDraft(first, usualLimit);
-  const choose = (condition: RuleCondition) => {
-    const keepsLimit = [condition, draft.condition].every((each) =>
-      ["above", "below"].includes(each)
-    );
+  const choose = (condition: DraftCondition) => {
+    const keepsLimit = [condition, draft.condition].every((each) => ON_LIMITS.includes(each));
     draft = keepsLimit ? { ...draft, condition } : firstDraft(condition, usualLimit);
   };
   let typedName: string | undefined;
@@ -229,13 +230,13 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     if (naming.length > 0 && !ticks.listFor(usual.by)) usual.by = usualBy(source, naming);
     const rule = current();
     const preview = previewFeed(rule);
-    const subject = subjectOf(rule, source);
-    const name = typedName?.trim() ?? unusedName(subject, draft.condition);
+    const subject = namedSubject(rule, source);
+    const name = typedName?.trim() ?? unusedName(subjectOf(rule, source), draft.condition);
     const seen = preview.body?.values.length === 0 && chosen.topic === undefined
       ? [`${value ?? ""}`].filter(Boolean)
       : preview.body?.values;
     const fields = [
-      conditionFields(subject, draft, offered, choose, seen),
+      conditionFields(subject, rule, draft, offered, choose, seen),
       scopeFields({ ...usual, ...chosen }, naming, (change) => Object.assign(chosen, change)),
       ticks.draw(rule, preview, naming),
       previewSection(rule, source, preview),

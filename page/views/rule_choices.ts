@@ -8,8 +8,7 @@ import {
 } from "../../src/operations/topics/measurements.ts";
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import type { SelectedTable } from "../open_table.ts";
-import { draftOf, ON_NUMBERS, ON_TEXTS, type RuleDraft } from "./rule_form.ts";
-import type { RuleCondition } from "./rule_sentence.ts";
+import { type DraftCondition, draftOf, ON_NUMBERS, ON_TEXTS, type RuleDraft } from "./rule_form.ts";
 
 /** What a plot shows. `value` is its last reading. */
 export interface Plotted {
@@ -40,13 +39,13 @@ export function conditionsFor(source: SelectedTable, plotted: Plotted) {
   const isStatus = mayBeState && (source.single !== undefined || soundsLikeState(field)) &&
     levels.every(soundsLikePresence);
   const offered = new Set([...isText ? [] : ON_NUMBERS, ...mayBeState ? ON_TEXTS : []]);
-  const first: RuleCondition = isStatus ? "not_equals" : isState ? "equals" : "above";
+  const first: DraftCondition = isStatus ? "not_equals" : isState ? "equals" : "above";
   // A limit on a state would be a guess too: a door that sends 1 and 0 is never above 1.
   const usualLimit = typeof value === "number" && !mayBeState ? `${withFewDecimals(value)}` : "";
   return { offered: [...offered], first, usualLimit };
 }
 
-export function firstDraft(condition: RuleCondition, usualLimit: string): RuleDraft {
+export function firstDraft(condition: DraftCondition, usualLimit: string): RuleDraft {
   if (condition === "silent_for") return draftOf(condition, "6h");
   if (condition === "equals") return draftOf(condition, "");
   if (condition === "not_equals") return draftOf(condition, "", RECONNECTING);

@@ -1,4 +1,6 @@
 // The fields of an alert rule, and the dialog that changes a saved rule.
+import { withFewDecimals } from "../../src/platform/text/digits.ts";
+import { rawNumber, shownNumber, type ValueDescription } from "../../src/topics/descriptions.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import {
@@ -9,6 +11,7 @@ import {
   textField,
 } from "../edits.ts";
 import { isNumeric, singleOf, type TableRow } from "../open_table.ts";
+import { converts, shownState } from "../plot/described.ts";
 import { state } from "../state.ts";
 import { type ExampleField, ruleDeviceMenu } from "./device_menu.ts";
 import { DeviceTicks, otherListsNote } from "./device_ticks.ts";
@@ -18,17 +21,29 @@ import {
   conditionsOf,
   missingChoice,
   type RuleCondition,
+  ruleDescription,
   ruleSentence,
 } from "./rule_sentence.ts";
 import { SilenceOffer } from "./silence_offer.ts";
 import { offeredValues } from "./state_values.ts";
 
-export const ON_NUMBERS: readonly RuleCondition[] = ["above", "below", "equals"];
-export const ON_TEXTS: readonly RuleCondition[] = ["equals", "not_equals"];
+/** `outside` stands for `above` and `below` together. */
+export type DraftCondition = RuleCondition | "outside";
 
+const CHOICES: Record<DraftCondition, string> = { ...CONDITIONS, outside: "is outside a range" };
+
+export const ON_LIMITS: readonly DraftCondition[] = ["above", "below", "outside"];
+export const ON_NUMBERS: readonly DraftCondition[] = [...ON_LIMITS, "equals"];
+export const ON_TEXTS: readonly DraftCondition[] = ["equals", "not_equals"];
+
+/** Its limits are raw, whatever unit the form shows them in. */
 export interface RuleDraft {
-  condition: RuleCondition;
+  condition: DraftCondition;
   limit: string;
+  /** The lower end of a range, whose upper end is `limit`. */
+  below: string;
+  /** What was typed into the fields of these two. */
+  readonly typed: { limit?: string; below?: string };
   for: string;
   /** True if the limit has had a line break in it, which an `input` would drop. */
   hasLines: boolean;
@@ -36,17 +51,19 @@ export interface RuleDraft {
 
 const hasLines = (text = "") => /[\r\n]/.test(text);
 
-export function draftOf(condition: RuleCondition, limit: string, lasting = ""): RuleDraft {
-  return { condition, limit, for: lasting, hasLines: hasLines(limit) };
+export function draftOf(condition: DraftCondition, limit: string, lasting = ""): RuleDraft {
+  return { condition, limit, below: "", typed: {}, for: lasting, hasLines: hasLines(limit) };
 }
 
 export const KEEP_FIRING = "Keep firing for this long after all is well; empty to end at once";
 
 export const unlessEmpty = (text: string) => text.trim() || undefined;
 
-export function conditionKeys({ condition, limit, for: lasting }: RuleDraft): RuleKeys {
+export function conditionKeys({ condition, limit, below, for: lasting }: RuleDraft): RuleKeys {
   return {
-    [condition]: ON_TEXTS.includes(condition) ? limit : limit.trim(),
+    ...condition === "outside"
+      ? { above: limit.trim(), below: below.trim() }
+      : { [condition]: ON_TEXTS.includes(condition) ? limit : limit.trim() },
     for: condition === "silent_for" ? undefined : unlessEmpty(lasting),
   };
 }
@@ -88,15 +105,24 @@ export function subjectOf({ topic = "", value, silent_for }: RuleKeys, table?: T
   return table && singleOf(table) ? lastLevels(topic) || "a value" : value;
 }
 
+/** Is like `subjectOf`, but prefers the name that `values` gives. */
+export function namedSubject(rule: RuleKeys, table?: TableRow): string {
+  return ruleDescription(rule).name ?? subjectOf(rule, table);
+}
+
 /** Draws a button for each value that the rule's devices have sent, and for its opposite. */
-function seenValues(draft: RuleDraft, values: readonly string[]): Content {
+function seenValues(draft: RuleDraft, values: readonly string[], about: ValueDescription): Content {
   const button = (limit: string) => {
     const onclick = () => {
       Object.assign(draft, { limit, hasLines: hasLines(limit) });
       state.draw();
     };
     const pressed = String(limit === draft.limit);
-    return h("button", { key: limit, type: "button", "aria-pressed": pressed, onclick }, limit);
+    return h(
+      "button",
+      { key: limit, type: "button", "aria-pressed": pressed, onclick },
+      shownState(about, limit),
+    );
   };
   return ON_TEXTS.includes(draft.condition) && values.length > 0 && h(
     "div.field",
@@ -132,18 +158,47 @@ export function scopeFields(
 
 export const TITLE = "Title of its messages, such as Freezer too warm";
 
+/** Takes a limit in the value's unit. A raw one that the user leaves alone stays as it is. */
+function limitField(
+  draft: RuleDraft,
+  name: "limit" | "below",
+  label: string,
+  about: ValueDescription,
+): Content {
+  const isConverted = (text: string) => converts(about) && isNumeric(text);
+  const rawOf = (text: string) => isConverted(text) ? `${rawNumber(about, Number(text))}` : text;
+  const [raw, typed] = [draft[name], draft.typed[name]];
+  const shown = typed !== undefined && rawOf(typed) === raw
+    ? typed
+    : isConverted(raw)
+    ? `${withFewDecimals(shownNumber(about, Number(raw)))}`
+    : raw;
+  const set = (text: string) => draft[name] = rawOf(draft.typed[name] = text);
+  const tag = draft.hasLines ? "textarea" : "input";
+  return textField(name, about.unit ? `${label}, in ${about.unit}` : label, shown, set, tag);
+}
+
+const LIMIT_LABELS: Partial<Record<DraftCondition, string>> = {
+  silent_for: "This long",
+  not_equals: "This healthy value",
+  equals: "This bad value",
+  outside: "To this value",
+};
+
 export function conditionFields(
   subject: string,
+  rule: RuleKeys,
   draft: RuleDraft,
-  offered: readonly RuleCondition[],
-  choose: (condition: RuleCondition) => void,
+  offered: readonly DraftCondition[],
+  choose: (condition: DraftCondition) => void,
   seen: readonly string[] = [],
 ): Content {
   const onchange = ({ target }: FieldEvent) => {
-    choose(target.value as RuleCondition);
+    choose(target.value as DraftCondition);
     state.draw();
   };
   const isSilence = draft.condition === "silent_for";
+  const about = isSilence ? {} : ruleDescription(rule);
   return [
     h(
       "label.field",
@@ -152,23 +207,12 @@ export function conditionFields(
       h(
         "select",
         { name: "condition", value: draft.condition, onchange },
-        offered.map((value) => h("option", { value }, CONDITIONS[value])),
+        offered.map((value) => h("option", { value }, CHOICES[value])),
       ),
     ),
-    textField(
-      "limit",
-      isSilence
-        ? "This long"
-        : draft.condition === "not_equals"
-        ? "This healthy value"
-        : draft.condition === "equals"
-        ? "This bad value"
-        : "This value",
-      draft.limit,
-      (text) => draft.limit = text,
-      draft.hasLines ? "textarea" : "input",
-    ),
-    seenValues(draft, seen),
+    draft.condition === "outside" && limitField(draft, "below", "From this value", about),
+    limitField(draft, "limit", LIMIT_LABELS[draft.condition] ?? "This value", about),
+    seenValues(draft, seen, about),
     !isSilence && textField(
       "for",
       "For this long, such as 10m; empty for at once",
@@ -180,17 +224,16 @@ export function conditionFields(
 
 /** Opens the form for a saved rule. The keys that it has no field for stay as they are. */
 export function changeRule({ name, rule: was }: SavedRule, table: TableRow | undefined): void {
-  const subject = subjectOf(was, table);
   const [first, second] = conditionsOf(was);
-  const draft = draftOf(first, was[first]!, was.for);
-  const offered: readonly RuleCondition[] = first === "silent_for" || second
+  const draft = draftOf(second ? "outside" : first, was[first]!, was.for);
+  if (second) draft.below = was.below!;
+  const offered: readonly DraftCondition[] = first === "silent_for"
     ? [first]
     : isNumeric(draft.limit)
     ? [...ON_NUMBERS, "not_equals"]
     : ON_TEXTS;
   const scope = { topic: was.topic ?? "", by: was.by ?? "" };
   const others = Object.entries({
-    ...second && { below: "Also when below" },
     title: TITLE,
     keep_firing_for: KEEP_FIRING,
     repeat_interval: "Remind every",
@@ -206,15 +249,17 @@ export function changeRule({ name, rule: was }: SavedRule, table: TableRow | und
       ...scopeKeys(scope),
       devices: ticks.listFor(scope.by),
       value: columnFor(draft, was.value, table),
-      [first]: undefined,
+      ...Object.fromEntries(conditionsOf(was).map((key) => [key, undefined])),
       ...conditionKeys(draft),
       ...Object.fromEntries(others.map(({ key, text }) => [key, unlessEmpty(text)])),
     };
     const preview = previewFeed(rule);
+    const subject = namedSubject(rule, table);
     return {
       fields: [
         conditionFields(
           subject,
+          rule,
           draft,
           offered,
           (condition) => draft.condition = condition,

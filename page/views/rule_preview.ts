@@ -2,6 +2,7 @@
 import type { PreviewDevice, RulePreview } from "../../src/operations/alerts/answers.ts";
 import type { FieldFacts } from "../../src/operations/topics/device_fields.ts";
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
+import { shownNumber, shownText } from "../../src/topics/descriptions.ts";
 import { code, errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { maySave, type RuleKeys } from "../edits.ts";
@@ -13,6 +14,7 @@ import { omitsAmqp } from "../plot/before_rows.ts";
 import { limitPlot } from "../plot/limits.ts";
 import { type Feed, feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
+import { ruleDescription } from "./rule_sentence.ts";
 import { beyondTable, mistyped, warningsOnMessages, warningsOnRows } from "./rule_warnings.ts";
 
 const LONGEST_PAYLOAD = 400;
@@ -108,7 +110,10 @@ function limitsOf({ above, below }: RuleKeys): number[] {
 
 function deviceLine(rule: RuleKeys, device: PreviewDevice): Content {
   const { topic, by, value, received_at, meets, dismissed } = device;
-  const shown = typeof value === "number" ? withFewDecimals(value, limitsOf(rule)) : value;
+  const about = ruleDescription(rule);
+  const limits = limitsOf(rule).map((limit) => shownNumber(about, limit));
+  const shown = shownText(about, value ?? undefined, (each) => withFewDecimals(each, limits)) ??
+    value;
   return h(
     "li",
     { key: JSON.stringify([topic, by]) },
@@ -161,6 +166,7 @@ function deviceList(rule: RuleKeys, body: RulePreview): Content {
         field: rule.value!,
       },
       limitsOf(rule),
+      ruleDescription(rule),
     ),
   ];
 }

@@ -1,8 +1,11 @@
 // The sentence beside Save, which says when an alert fires and whether it would now.
+import { sharedBy, type ValueDescription } from "../../src/topics/descriptions.ts";
+import { filterFault } from "../../src/topics/filter.ts";
 import { type Content, h } from "../dom.ts";
 import type { RuleKeys } from "../edits.ts";
 import { exact, some } from "../figures.ts";
 import { omitsAmqp } from "../plot/before_rows.ts";
+import { descriptionOf, knownValues, shownState, topicsIn } from "../plot/described.ts";
 import type { PreviewFeed } from "./rule_preview.ts";
 import { probablyMeant } from "./state_values.ts";
 
@@ -72,15 +75,34 @@ function doubt(subject: string, { equals, not_equals }: RuleKeys): Content {
   return meant && h("strong.bad", null, ` It misses a dead device: did you mean ${meant}?`);
 }
 
+/** Returns what `values` says about all that a rule watches. */
+export function ruleDescription({ table, topic, by, devices, value }: RuleKeys): ValueDescription {
+  const values = knownValues({ table });
+  if (values === undefined || value === undefined) return {};
+  const topics = topicsIn(values.table, topic && !filterFault(topic) ? topic : undefined);
+  const names = by === undefined ? undefined : devices?.map((name) => [name]);
+  return sharedBy((names ?? [undefined]).map((by) => descriptionOf(values, value, { topics, by })));
+}
+
+/** Returns a rule's conditions in words, with the limits in their unit. */
+export function conditionsText(rule: RuleKeys, shorten = (text: string) => text): string {
+  const about = ruleDescription(rule);
+  return conditionsOf(rule).map((key) => {
+    // A label stands for one value, and a limit for all beyond it.
+    const own = key === "above" || key === "below" ? { ...about, labels: [] } : about;
+    const limit = key === "silent_for" ? rule[key]! : shownState(own, rule[key]!);
+    return `${CONDITIONS[key]} ${shorten(limit)}`;
+  }).join(" or ");
+}
+
 export function ruleSentence(subject: string, rule: RuleKeys, preview: PreviewFeed): Content {
-  const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${shortened(rule[key]!)}`);
   return h(
     "p",
     { key: "sentence", id: "rule-sentence", role: "status" },
     missingChoice(rule) ?? [
       `The alert fires when ${shortened(subject)} `,
       rule.devices && `with the ${rule.by} ${shortened(rule.devices.join(" or "))} `,
-      conditions.join(" or "),
+      conditionsText(rule, shortened),
       rule.for && ` for ${rule.for}`,
       verdict(rule, preview),
       ".",

@@ -47,30 +47,16 @@ function hasSilenceRule({ table, topic, by, devices = [] }: RuleKeys): boolean {
   return devices.every((name) => others?.some((rule) => rule.devices?.includes(name) ?? true));
 }
 
-/** Keeps the choice of one form, and saves the second rule once the first is saved. */
-export class SilenceOffer {
+/** Keeps one form's choice of a second rule, on silence, and saves that after the form's own change. */
+export class SilenceChoice {
   #isTicked = false;
   #period = "6h";
 
-  constructor(private readonly table: TableRow | undefined) {}
-
-  /** Returns undefined if the rule needs no second one. */
-  #sourceOf(rule: RuleKeys): SelectedTable | undefined {
-    const { devices, silent_for, topic, by } = rule;
-    if (devices === undefined || silent_for !== undefined || hasSilenceRule(rule)) return undefined;
-    return this.table && selected(this.table, { topic, by, field: "" });
-  }
-
-  /** Returns the second rule, if the user wants one. */
-  beside({ name, rule }: SavedRule): SavedRule | undefined {
-    const source = this.#sourceOf(rule);
-    if (!this.#isTicked || !source || whyUnsafe(rule, source)) return undefined;
-    const { table, topic, by, devices, repeat_interval } = rule;
-    const silent_for = this.#period.trim();
-    return {
-      name: unusedName(name, "silent"),
-      rule: { table, topic, by, devices, value: timeColumn(source), silent_for, repeat_interval },
-    };
+  /** Returns the rule with its period, if the user wants it. */
+  wanted(offered: SavedRule | undefined): SavedRule | undefined {
+    if (!this.#isTicked || offered === undefined) return undefined;
+    const { repeat_interval, ...keys } = offered.rule;
+    return { ...offered, rule: { ...keys, silent_for: this.#period.trim(), repeat_interval } };
   }
 
   #periodField(): Content {
@@ -78,10 +64,7 @@ export class SilenceOffer {
     return textField("silent_for", label, this.#period, (text) => this.#period = text);
   }
 
-  draw(rule: RuleKeys): Content {
-    const source = this.#sourceOf(rule);
-    if (source === undefined) return undefined;
-    const why = whyUnsafe(rule, source);
+  draw(label: string): Content {
     const onchange = () => {
       this.#isTicked = !this.#isTicked;
       state.draw();
@@ -92,6 +75,68 @@ export class SilenceOffer {
       checked: this.#isTicked,
       onchange,
     });
+    return [
+      h("div.choices", { key: "silence" }, h("label", null, box, label)),
+      this.#isTicked && this.#periodField(),
+    ];
+  }
+
+  /**
+   * Saves the rule if it is wanted, and then calls `done`. A refusal opens a form for it.
+   * @param first names what has been saved already
+   */
+  async save(
+    offered: SavedRule | undefined,
+    first: string,
+    done: (second?: SavedRule) => void,
+  ): Promise<void> {
+    if (this.wanted(offered) === undefined) return done();
+    const submission = () => {
+      const second = this.wanted(offered)!;
+      return { edit: { change: "add-rule", ...second } as const, done: () => done(second) };
+    };
+    const saving = new Saving();
+    await saving.send(submission());
+    if (!saving.wasRefused) return;
+    showEditForm("The alert on silence is missing", () => ({
+      ...submission(),
+      fields: [h("p", null, `Only ${first} was saved.`), this.#periodField()],
+    }), saving);
+  }
+}
+
+/** Offers a rule on silence in the form of a rule that lists its devices. */
+export class SilenceOffer {
+  readonly #choice = new SilenceChoice();
+
+  constructor(private readonly table: TableRow | undefined) {}
+
+  /** Returns undefined if the rule needs no second one. */
+  #sourceOf(rule: RuleKeys): SelectedTable | undefined {
+    const { devices, silent_for, topic, by } = rule;
+    if (devices === undefined || silent_for !== undefined || hasSilenceRule(rule)) return undefined;
+    return this.table && selected(this.table, { topic, by, field: "" });
+  }
+
+  #offered({ name, rule }: SavedRule): SavedRule | undefined {
+    const source = this.#sourceOf(rule);
+    if (!source || whyUnsafe(rule, source)) return undefined;
+    const { table, topic, by, devices, repeat_interval } = rule;
+    return {
+      name: unusedName(name, "silent"),
+      rule: { table, topic, by, devices, value: timeColumn(source), repeat_interval },
+    };
+  }
+
+  /** Returns the second rule, if the user wants one. */
+  beside(first: SavedRule): SavedRule | undefined {
+    return this.#choice.wanted(this.#offered(first));
+  }
+
+  draw(rule: RuleKeys): Content {
+    const source = this.#sourceOf(rule);
+    if (source === undefined) return undefined;
+    const why = whyUnsafe(rule, source);
     return [
       h(
         "p.about",
@@ -104,35 +149,11 @@ export class SilenceOffer {
         "The tab Alerts shows when each was last heard.",
         why && ` An alert on their silence could be false, because ${why}.`,
       ),
-      !why && [
-        h(
-          "div.choices",
-          { key: "silence" },
-          h("label", null, box, "Also alert when one falls silent"),
-        ),
-        this.#isTicked && this.#periodField(),
-      ],
+      !why && this.#choice.draw("Also alert when one falls silent"),
     ];
   }
 
-  /** Saves the second rule, if there is one, and then calls `done`. A refusal opens a form for it. */
-  async save(first: SavedRule, done: (second?: SavedRule) => void): Promise<void> {
-    const second = this.beside(first);
-    if (second === undefined) return done();
-    const submission = () => ({
-      edit: {
-        change: "add-rule",
-        name: second.name,
-        rule: { ...second.rule, silent_for: this.#period.trim() },
-      } as const,
-      done: () => done(second),
-    });
-    const saving = new Saving();
-    await saving.send(submission());
-    if (!saving.wasRefused) return;
-    showEditForm("The alert on silence is missing", () => ({
-      ...submission(),
-      fields: [h("p", null, `Only the alert ${first.name} was saved.`), this.#periodField()],
-    }), saving);
+  save(first: SavedRule, done: (second?: SavedRule) => void): Promise<void> {
+    return this.#choice.save(this.#offered(first), `the alert ${first.name}`, done);
   }
 }

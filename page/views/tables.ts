@@ -1,9 +1,10 @@
 // The view of the ingest tables: their series, last values, rows and misfits.
 import type { SingleValueColumns } from "../../src/config/ingest/single_values.ts";
 import { isIdentifier } from "../../src/operations/topics/measurements.ts";
+import { sharedBy, shownText } from "../../src/topics/descriptions.ts";
 import { snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
-import { exact, fullTime, keptFor, measured, some } from "../figures.ts";
+import { exact, fullTime, inHeadline, keptFor, measured, some } from "../figures.ts";
 import {
   type Cells,
   type DeviceAnswer,
@@ -20,6 +21,7 @@ import {
   timeOf,
 } from "../open_table.ts";
 import { fieldChoice } from "../plot/controls.ts";
+import { converts, descriptionOf, knownValues, shownState, topicsIn } from "../plot/described.ts";
 import { NO_LABELS, sourceIn } from "../plot/plot.ts";
 import { plotSectionOf } from "../plot/section.ts";
 import { singleValuePlot } from "../plot/single_value.ts";
@@ -129,20 +131,40 @@ function groupChoice({ columns }: TableRow, { items: [by], bySender }: OpenTable
 }
 
 /** Shows a topic's value once. The answer's number may be older than its text. */
-function valueColumn({ number, text }: SingleValueColumns, answer: DeviceAnswer): Column<Cells> {
+function valueColumn(
+  { number, text }: SingleValueColumns,
+  answer: DeviceAnswer,
+  read: (row: Cells, column: string, value: string | number) => string,
+): Column<Cells> {
   const show = (row: Cells) => {
     const { kind, is_empty: isEmpty } = answer.row_marks[answer.rows.indexOf(row)];
     if (isEmpty || !row[text]) return "–";
-    return kind === "number" && isNumeric(row[text]) ? measured(Number(row[number])) : row[text];
+    return read(
+      row,
+      number,
+      kind === "number" && isNumeric(row[text]) ? Number(row[number]) : row[text],
+    );
   };
   return { field: number, label: "Value", kind: "words", on: "phone", show };
 }
 
 function lastValues(
-  { route, columns, items, single, last: answer }: OpenTable,
+  { table, route, columns, items, single, last: answer }: OpenTable,
   menu: Content,
 ): Content {
-  const { body } = answer;
+  const values = knownValues({ table });
+  const body = values && answer.body;
+  const about = (row: Cells, column: string) =>
+    descriptionOf(values!, column, {
+      topics: topicsIn(values!.table, String(row._topic)),
+      by: items.length > 0 ? items.map((item) => String(row[item])) : undefined,
+    });
+  const read = (row: Cells, column: string, value: string | number) => {
+    const own = about(row, column);
+    return typeof value === "string"
+      ? shownState(own, value)
+      : shownText(own, value, converts(own) ? inHeadline : measured)!;
+  };
   const nameOf = (row: Cells) =>
     [row._topic, ...items.flatMap((item) => row[item] ?? [])].join(" · ");
   const link = (row: Cells) => {
@@ -157,7 +179,9 @@ function lastValues(
     const isBoolean = body!.booleans.includes(name) || marks.booleans.includes(name);
     return [
       marks.of_birth.includes(name) && h("span.quiet", null, "at birth "),
-      typeof value !== "number" ? value ?? "–" : isBoolean ? String(value === 1) : measured(value),
+      value === null
+        ? "–"
+        : read(row, name, isBoolean && typeof value === "number" ? String(value === 1) : value),
     ];
   };
   const age = (ms: number) => ms > state.me.now_ms + 60_000 ? fullTime(ms) : ago(ms);
@@ -166,7 +190,9 @@ function lastValues(
     !level && !items.includes(name) && name in (body?.rows[0] ?? {})
   ).map((column): Column<Cells> => ({
     field: column.name,
-    label: column.name,
+    label: sharedBy(
+      body!.rows.filter((row) => row[column.name] !== null).map((row) => about(row, column.name)),
+    ).name ?? column.name,
     kind: isNumber(column) ? "number" : "words",
     on: "phone",
     show: (row) => cell(row, column.name),
@@ -185,7 +211,7 @@ function lastValues(
           row._dead === 1 && badge("dead", "bad"),
         ],
       }),
-      ...single && body ? [valueColumn(single, body)] : shown,
+      ...single && body ? [valueColumn(single, body, read)] : shown,
     ],
   };
   const hidden = body ? body.total - body.rows.length : 0;

@@ -21,7 +21,7 @@ export interface ValueDescription {
   readonly plausible?: readonly [lowest: number | null, highest: number | null];
 }
 
-type FieldPath = readonly (string | number)[];
+export type FieldPath = readonly (string | number)[];
 
 export interface ValueEntry extends ValueDescription {
   readonly topic: string;
@@ -33,17 +33,20 @@ export interface ValueEntry extends ValueDescription {
 /** A table keeps a payload that is no JSON object below this key. */
 export const BARE_FIELD = "payload";
 
-/** Returns the name that a path has on the page, such as `meters[0].power`. */
-export function fieldName(path: FieldPath): string {
-  return path.map((step, i) => typeof step === "number" ? `[${step}]` : i ? `.${step}` : step)
-    .join("");
+/** Writes a path as a column's `from` has it, such as `meters[0].power`. */
+export function pathText(path: FieldPath): string {
+  return path.map((step) =>
+    typeof step === "number" ? `[${step}]` : /^\w+$/.test(step) ? `.${step}` : `["${step}"]`
+  ).join("").replace(/^\./, "");
 }
 
-/** Compares two names of a field, each of which may be a path or the name of a column. */
+/** Returns a text that is equal for a field's path and for the name of its column. */
+export function plainField(name: string): string {
+  return name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
+}
+
 export function isSameField(one: string, other: string): boolean {
-  const plain = (name: string) =>
-    name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
-  return plain(one) === plain(other);
+  return plainField(one) === plainField(other);
 }
 
 const isAbout = ({ path }: ValueEntry, field: string) => isSameField(path.join("."), field);

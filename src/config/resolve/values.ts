@@ -1,4 +1,10 @@
-import { BARE_FIELD, Descriptions, scaleIn, type ValueEntry } from "../../topics/descriptions.ts";
+import {
+  BARE_FIELD,
+  Descriptions,
+  plainField,
+  scaleIn,
+  type ValueEntry,
+} from "../../topics/descriptions.ts";
 import { pathOf } from "../ingest/items.ts";
 import type { Block, Settings } from "../settings.ts";
 import { NONE } from "../table/key.ts";
@@ -7,7 +13,7 @@ import { fieldsOf } from "./fields.ts";
 
 /** Returns a text that is equal for two entries about the same value. */
 export function subjectOfEntry(topic: unknown, field: unknown = BARE_FIELD, by?: unknown): string {
-  return JSON.stringify([topic, pathOf(String(field)), by?.toString()]);
+  return JSON.stringify([topic, plainField(pathOf(`${field}`)?.join(".") ?? ""), by?.toString()]);
 }
 
 export function subjectOfBlock(entry: Block): string {

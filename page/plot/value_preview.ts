@@ -1,0 +1,69 @@
+// Shows what a description would make of the last value and of the limits on it.
+import { shownText, type ValueDescription } from "../../src/topics/descriptions.ts";
+import { type Content, h } from "../dom.ts";
+import { inHeadline } from "../figures.ts";
+import { shownState } from "./described.ts";
+import type { PlotSource } from "./plot.ts";
+import { NO_STATE, type Trace } from "./traces.ts";
+import { type Watcher, watchersOf } from "./watchers.ts";
+
+/** Further limits are folded, so that the preview leaves room for the form on a phone. */
+const MOST_LIMITS = 4;
+
+function reading(about: ValueDescription, raw: string | number): Content {
+  const shown = typeof raw === "number"
+    ? shownText(about, raw, inHeadline)
+    : shownState(about, raw);
+  return h("strong", null, shown);
+}
+
+function isImplausible(
+  { plausible: [lowest, highest] = [null, null] }: ValueDescription,
+  raw: number,
+): boolean {
+  return raw < (lowest ?? raw) || raw > (highest ?? raw);
+}
+
+function lastValue(about: ValueDescription, trace: Trace | undefined): Content {
+  const raw = trace?.changes.findLast(([, state]) => state !== NO_STATE)?.[1] ??
+    trace?.points.findLast(({ count }) => count > 0)?.last;
+  return raw !== undefined && h(
+    "p",
+    null,
+    [`The last value, ${raw}, reads `, reading(about, raw), "."],
+    isImplausible(about, Number(raw)) &&
+      h("strong.bad", null, " The next like it would not count."),
+  );
+}
+
+function limitLines(about: ValueDescription, rule: Watcher): Content[] {
+  const { name, title = name, above, below, equals, not_equals } = rule;
+  const [lowest, highest] = about.plausible ?? [];
+  const limits = [
+    ["above", above, above! >= (highest ?? Infinity)],
+    ["below", below, below! <= (lowest ?? -Infinity)],
+    ["at", equals, isImplausible(about, Number(equals))],
+    ["unless it is", not_equals, false],
+  ] as const;
+  return limits.flatMap(([word, raw, isBeyond]) =>
+    raw === undefined ? [] : h(
+      "p",
+      null,
+      [`${title} fires ${word} `, reading(about, raw), `, which is ${raw} as sent.`],
+      isBeyond && h("strong.bad", null, " No plausible value would do that."),
+    )
+  );
+}
+
+/** @param trace has the raw values */
+export function valuePreview(about: ValueDescription, source: PlotSource, trace?: Trace): Content {
+  const limits = watchersOf(source).flatMap((rule) => limitLines(about, rule));
+  const more = limits.slice(MOST_LIMITS);
+  return h(
+    "div",
+    { key: "preview", id: "value-preview", role: "status" },
+    lastValue(about, trace),
+    limits.slice(0, MOST_LIMITS),
+    more.length > 0 && h("details", null, h("summary", null, `${more.length} more`), more),
+  );
+}

@@ -1,0 +1,182 @@
+/** An owner gives values their names and units in Chromium. Screenshots stay below run/operations. */
+import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
+import { Receiver } from "../bridge/receiver.ts";
+import { FirstHour } from "../support/first_hour.ts";
+import { until } from "../support/wait.ts";
+import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
+
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
+
+const TABLES = `
+ingest:
+  routes:
+    - {filter: shellies/+/energy, table: energy, columns: {value: {type: REAL, from: payload}}}
+    - {filter: doors/+, table: doors, columns: {contact: INTEGER}}
+    - {filter: cold/+, table: cold}
+`;
+
+Deno.test("the pencil at a plot describes its value", async (t) => {
+  using receiver = new Receiver();
+  await using hour = new FirstHour();
+  const { device, operator } = await hour.init();
+  hour.write("saguin-edits.yaml", TABLES);
+  await hour.start("-c saguin.yaml");
+  await using browser = Browser.start();
+  const url = `http://127.0.0.1:${hour.page}/`;
+  await browser.open({ url, user: operator.userName, ...operator, width: 375, height: 700 });
+  hour.edit((text) =>
+    `${text}bridges:\n  phone: {peer: "http://127.0.0.1:${receiver.port}/", format: raw, topics: [{filter: "$SYS/alerts/#", direction: out}]}\n`
+  );
+  assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
+  Deno.mkdirSync(SHOTS, { recursive: true });
+
+  const send = async (topic, ...payloads) => {
+    for (const each of payloads) await hour.publish(device, topic, JSON.stringify(each));
+  };
+  const open = (view, query) => browser.go(`${url}#${view}?${new URLSearchParams(query)}`);
+  const fill = async (texts) => {
+    for (const [name, text] of Object.entries(texts)) {
+      await browser.fill(`dialog [name="${name}"]`, text);
+    }
+  };
+  const typed = (name) => browser.evaluate(`document.querySelector("dialog [name=${name}]").value`);
+  const save = async (notice) => {
+    await browser.click("#confirm");
+    await browser.until("body:not(:has(dialog[open]))", notice);
+  };
+  const saveAlert = async () => {
+    await browser.click("#confirm");
+    await browser.until("dialog h2", "is saved");
+    await browser.press("Escape");
+  };
+  const saved = async () => JSON.parse((await hour.ask(operator, "/v1/operations/edits")).slice(4));
+  const told = () => receiver.posts.map(({ body }) => JSON.parse(String(body)));
+  const energy = "shellies/sauna/energy";
+
+  await t.step("watt-minutes become kWh, for all of the route", async () => {
+    await send(energy, 30_000, 60_000, 90_000);
+    await open("topics", { topic: energy });
+    await browser.click("#plot:has([data-kind]) #describe");
+    await fill({ name: "Energy", unit: "kWh", scale: "1/60000" });
+    await browser.choose("dialog [name=kind]", "counter");
+    await browser.click("dialog :text('All of its route')");
+    await browser.until("#value-preview", "The last value, 90000, reads 1.5 kWh");
+    await browser.evaluate("scrollTo(0, 0)");
+    await browser.screenshot(`${SHOTS}values-dialog.png`, 700);
+    await assertFits(browser, 375);
+    await save("The description is saved");
+    await browser.until("#plot [data-kind=counter]", "1.0 kWh.*used in all.*counter 1.5 kWh");
+    assert.equal(await browser.text("#plot h3"), "Energy");
+    assert.deepEqual((await saved()).values, [
+      {
+        topic: "shellies/+/energy",
+        name: "Energy",
+        unit: "kWh",
+        scale: "1/60000",
+        kind: "counter",
+      },
+    ]);
+    assert.match(await browser.download("#plot :text('Export as CSV')"), /Energy per hour \(kWh\)/);
+    await browser.click("#plot :text('Pin')");
+    await browser.go(`${url}#overview`);
+    await browser.until(".pin", "^Energy.*1(.0)? kWh");
+    await open("tables", { table: "energy" });
+    await browser.until("#last-list", "Energy.*1.5 kWh");
+  });
+
+  await t.step("an alert that is typed as 2 kWh fires above 120,000, and not at it", async () => {
+    await open("topics", { topic: energy });
+    await browser.click("#plot:has([data-kind]) #add-alert");
+    assert.equal(await typed("limit"), "1.5");
+    await fill({ limit: "2", for: "", keep_firing_for: "" });
+    await browser.until("#rule-sentence", "when Energy is above 2 kWh, and would not fire");
+    await browser.until("#rule-preview li", "1.5 kWh");
+    await browser.evaluate("scrollTo(0, 0)");
+    await browser.screenshot(`${SHOTS}values-alert.png`, 700);
+    await saveAlert();
+    assert.equal((await saved()).rules[0].rule.above, "120000");
+    await send(energy, 120_000, 120_001);
+    await until("the alert", () => told().length > 0);
+    assert.deepEqual(told().map(({ value }) => value), [120_001]);
+    assert.match(told()[0].text, /Energy of shellies\/sauna\/energy is 2.00002 kWh, above 2 kWh/);
+    await browser.click("#describe");
+    assert.equal(await typed("scale"), "1/60000");
+    await fill({ unit: "Wh", scale: "1/60" });
+    await browser.until("#value-preview", "fires above 2,000 Wh, which is 120000 as sent");
+    await browser.press("Escape");
+  });
+
+  await t.step("a name and a label stay text on the page and in an export", async () => {
+    const [name, label] = ["<img src=x onerror=alert(1)>", "=HYPERLINK(1)"];
+    await send("doors/barn", { contact: true }, { contact: false }, { contact: true });
+    await open("topics", { topic: "doors/barn" });
+    await browser.click("#plot:has([data-kind=state]) #describe");
+    await fill({ name, "label true": "closed", "label false": label });
+    await save("The description is saved");
+    await browser.until("#plot .stays", "=HYPERLINK\\(1\\)");
+    assert.equal(await browser.text("#plot h3"), name);
+    const value = {
+      topic: "doors/barn",
+      field: "contact",
+      name: "a\n=b",
+      labels: { false: label },
+    };
+    await hour.ask(operator, "/v1/operations/edits", "POST", { change: "set-value", value });
+    await browser.evaluate("location.reload()");
+    await browser.until("#plot h3", "^a\\s=b$");
+    const csv = await browser.download("#plot :text('Export as CSV')");
+    assert.match(csv, /^\ufeff?time,"doors\/barn a\n'=b"\r\n.*,true\r\n.*,'=HYPERLINK\(1\)\r\n/);
+  });
+
+  await t.step(
+    "a plausible range comes with a rule on silence, and a rule can have a range",
+    async () => {
+      await send("cold/freezer", { probe: { "1.t": -18 } }, { probe: { "1.t": -19.5 } });
+      await open("tables", { table: "cold", topic: "cold/freezer" });
+      await browser.click("#plot:has([data-kind]) #describe");
+      await fill({ unit: "°C", lowest: "-60" });
+      await browser.click("dialog [name=silence]");
+      await save("and so is the alert");
+      const { values, rules } = await saved();
+      assert.deepEqual(values.at(-1), {
+        ...{ topic: "cold/freezer", field: 'probe["1.t"]', unit: "°C" },
+        plausible: ["-60", "none"],
+      });
+      assert.deepEqual([rules.at(-1).rule.silent_for, rules.at(-1).rule.value], [
+        "6h",
+        "probe_1_t",
+      ]);
+      await browser.click("#add-alert");
+      await browser.choose("dialog [name=condition]", "outside");
+      await fill({ below: "-25", limit: "-12" });
+      await browser.until("#rule-sentence", "is above -12 °C or is below -25 °C");
+      await saveAlert();
+      const { above, below } = (await saved()).rules.at(-1).rule;
+      assert.deepEqual([above, below], ["-12", "-25"]);
+    },
+  );
+
+  await t.step(
+    "a live plot is described too, and a pin's own name and unit go on working",
+    async () => {
+      await send("tank/level", 512);
+      const pin = "#topics?topic=tank/level&field=payload&source=live&name=Cistern&unit=mm";
+      await browser.evaluate(`localStorage.setItem("pins", "${pin}")`);
+      await browser.go(`${url}#overview`);
+      await browser.until(".pin", "^Cistern.*512 mm");
+      await browser.click(".pin [aria-label='Name and unit']");
+      assert.equal(await typed("unit"), "mm");
+      await fill({ unit: "m", scale: "0.001" });
+      await save("The description is saved");
+      await browser.until(".pin", "^Cistern.*0.512 m");
+      await browser.click(".pin [aria-label='Name and unit']");
+      await browser.click("#remove-value");
+      await save("The description is removed");
+      await browser.until(".pin", "^Cistern.*512 mm");
+    },
+  );
+
+  assert.deepEqual((await browser.heard()).complaints, []);
+});
