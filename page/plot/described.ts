@@ -12,7 +12,7 @@ import {
 import { intersection } from "../../src/topics/intersection.ts";
 import { isNumeric, type TableRow } from "../open_table.ts";
 import { lastMessageRoute } from "../payload.ts";
-import { feed } from "../state.ts";
+import { feed, state } from "../state.ts";
 import type { PlotSource, ValueKind } from "./plot.ts";
 import {
   NO_STATE,
@@ -43,7 +43,9 @@ const known = new WeakMap<object, KnownValues>();
 /** Returns undefined until the broker has answered. If it refuses, the values stay raw. */
 export function knownValues({ table, topic = "", source }: Omit<PlotSource, "field">) {
   const route = lastMessageRoute(topic);
-  const ofTable = source === "channel" || source === "live" ? undefined : plottedTable(table ?? "");
+  const isOfTopic = source === "channel" || source === "live";
+  if (!isOfTopic && state.me.lacks.includes("/v1/operations/ingest")) return UNDESCRIBED;
+  const ofTable = isOfTopic ? undefined : plottedTable(table ?? "");
   const { body, error } = ofTable ??
     feed<{ values?: ValueEntry[] }>(`values ${route}`, route, SELDOM);
   if (!body) return error && UNDESCRIBED;
@@ -141,12 +143,12 @@ function shownPoint(point: TracePoint, about: ValueDescription, kind: ValueKind)
 }
 
 /** Returns a state as it reads. One that is a number may also have come as a text. */
-export function shownState(about: ValueDescription | undefined, state: string): string {
-  const isNumber = (converts(about) || about?.unit) && isNumeric(state);
-  return labelOf(about, state) ??
+export function shownState(about: ValueDescription | undefined, text: string): string {
+  const isNumber = (converts(about) || about?.unit) && isNumeric(text);
+  return labelOf(about, text) ??
     (isNumber
-      ? shownText(about, parseFloat(state), converts(about) ? withFewDecimals : String)!
-      : state);
+      ? shownText(about, parseFloat(text), converts(about) ? withFewDecimals : String)!
+      : text);
 }
 
 function shownTrace(raw: Trace, description: ValueDescription, kind: ValueKind): Trace {
@@ -162,8 +164,8 @@ function shownTrace(raw: Trace, description: ValueDescription, kind: ValueKind):
       ? changes
       : withoutRepeats(
         changes.map((
-          [at, state],
-        ) => [at, state === NO_STATE ? state : shownState(description, state)]),
+          [at, text],
+        ) => [at, text === NO_STATE ? text : shownState(description, text)]),
       ),
     totals: totals?.avg === undefined
       ? totals

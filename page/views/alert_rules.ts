@@ -11,9 +11,9 @@ import { askInTime, computed, feed, state } from "../state.ts";
 import { ago, badge, section, waiting } from "../table.ts";
 import { alertsStatusFeed } from "./alert_receivers.ts";
 import { entryButton, entryLine, itemList, tableLink } from "./entries.ts";
-import { alertTopic, changeRule, subjectOf } from "./rule_form.ts";
+import { alertTopic, changeRule, namedSubject } from "./rule_form.ts";
 import { previewRoute } from "./rule_preview.ts";
-import { CONDITIONS, conditionsOf } from "./rule_sentence.ts";
+import { conditionsText } from "./rule_sentence.ts";
 
 /** Many sensors report only once a day. */
 const STALE_MS = 25 * 3_600_000;
@@ -88,8 +88,7 @@ function previewWarnings(rules: readonly SavedRule[]): ReadonlyMap<string, strin
 
 function ruleItem(saved: SavedRule, warning?: string, buttons?: Content): Content {
   const { name, rule } = saved;
-  const subject = subjectOf(rule, tableOf(saved));
-  const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${rule[key]}`);
+  const subject = namedSubject(rule, tableOf(saved));
   return h(
     "li",
     { key: name },
@@ -100,7 +99,7 @@ function ruleItem(saved: SavedRule, warning?: string, buttons?: Content): Conten
     entryLine(
       "rule",
       [
-        h("p", null, `When ${subject} ${conditions.join(" or ")}`, rule.for && ` for ${rule.for}`),
+        h("p", null, `When ${subject} ${conditionsText(rule)}`, rule.for && ` for ${rule.for}`),
         h(
           "p.quiet",
           null,

@@ -19,6 +19,7 @@ import { receiversSection } from "./alert_receivers.ts";
 import { savedRules } from "./alert_rules.ts";
 import { entryButton, entryLine, itemList, tableLink } from "./entries.ts";
 import { missingFile } from "./missing_file.ts";
+import { savedValues } from "./saved_values.ts";
 
 const UNTIL_RESTART = "goes on storing until the broker restarts";
 
@@ -157,6 +158,7 @@ function savedLists(): Content {
       "No table is saved. Open a topic, and press Save to keep its history.",
     ),
     savedRules(),
+    savedValues(),
     removedTables(),
     h(
       "p.about",

@@ -1,8 +1,9 @@
 // The descriptions of values that the page has saved.
 import { BARE_FIELD, isSameField } from "../../src/topics/descriptions.ts";
 import { notify } from "../dialogs.ts";
-import { h } from "../dom.ts";
+import { type Content, h } from "../dom.ts";
 import { savedFeed, type SavedValue, showEditForm } from "../edits.ts";
+import { entryButton, entryLine, itemList } from "./entries.ts";
 
 /** Returns the saved entry that has the same topic, field and `by`. */
 export function savedEntry({ topic, field = BARE_FIELD, by }: SavedValue): SavedValue | undefined {
@@ -11,7 +12,7 @@ export function savedEntry({ topic, field = BARE_FIELD, by }: SavedValue): Saved
   );
 }
 
-export function valueName({ topic, field, by }: SavedValue): string {
+function valueName({ topic, field, by }: SavedValue): string {
   return `${field ? `${field} of ` : ""}${by ? `${by} on ` : ""}${topic}`;
 }
 
@@ -22,4 +23,29 @@ export function removeValue(saved: SavedValue): void {
     edit: { change: "remove-value", value: { topic, field, by } },
     done: () => notify("The description is removed."),
   }));
+}
+
+function valueItem(saved: SavedValue): Content {
+  const { name, unit, scale, offset, kind, labels = {}, plausible } = saved;
+  const facts = [
+    ...Object.entries({ name, unit, scale, offset, kind, plausible: plausible?.join(" to ") })
+      .flatMap(([key, text]) => text === undefined ? [] : `${key} ${text}`),
+    ...Object.entries(labels).map(([raw, label]) => `${raw} is ${label}`),
+  ];
+  const removal = entryButton(
+    "Remove",
+    `the description of ${valueName(saved)}`,
+    () => removeValue(saved),
+  );
+  return h(
+    "li",
+    { key: valueName(saved) },
+    h("h3", null, valueName(saved)),
+    entryLine("value", facts.join(", ") || "It is shown raw.", removal),
+  );
+}
+
+export function savedValues(): Content {
+  const { values } = savedFeed().body ?? {};
+  return values && itemList("saved-values", "Names and units", values.map(valueItem), "");
 }

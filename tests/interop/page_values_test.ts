@@ -171,9 +171,12 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
       await fill({ unit: "m", scale: "0.001" });
       await save("The description is saved");
       await browser.until(".pin", "^Cistern.*0.512 m");
-      await browser.click(".pin [aria-label='Name and unit']");
-      await browser.click("#remove-value");
+      await browser.go(`${url}#saved`);
+      await browser.until("#saved-rules-list", "When Energy is above 2 kWh");
+      await assertFits(browser, 375);
+      await browser.click("[aria-label='Remove the description of tank/level']");
       await save("The description is removed");
+      await browser.go(`${url}#overview`);
       await browser.until(".pin", "^Cistern.*512 mm");
     },
   );

@@ -1,4 +1,5 @@
 /** Suggests a table that exists for a topic with several keys, with columns for its further fields. */
+import { pathText } from "../../topics/descriptions.ts";
 import type { RollupKeys, RouteKeys, TableKeys } from "../../config/edits/route_keys.ts";
 import { pathOf } from "../../config/ingest/items.ts";
 import { columnName } from "../../config/ingest/names.ts";
@@ -7,7 +8,6 @@ import { lacksTime, RowValues } from "../../storage/tables/column_values.ts";
 import type { ReceivedPayload } from "./payload_layout.ts";
 import {
   numbered,
-  pathText,
   suggestColumns,
   type SuggestedColumns,
   type WantedField,

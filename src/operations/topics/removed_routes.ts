@@ -13,7 +13,7 @@ import { oldestIn, type StoredTable, storedTables } from "../../storage/tables/s
 import { matches } from "../../topics/filter.ts";
 import { columnsIn } from "./grown_table.ts";
 import { filterLevels } from "./siblings.ts";
-import { pathText } from "./suggested_columns.ts";
+import { pathText } from "../../topics/descriptions.ts";
 import { DAY_MS, periodCovering, ROLLUP_DAYS, ROW_DAYS } from "./suggestion.ts";
 
 async function notedRoutes(data: StoredData, table: string): Promise<TableWithRoutes | undefined> {

@@ -4,6 +4,7 @@ import { pathOf } from "../../config/ingest/items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest/names.ts";
 import type { DocumentPath } from "../../config/ingest/table.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
+import { pathText } from "../../topics/descriptions.ts";
 import {
   deviceFields,
   factsOf,
@@ -48,13 +49,6 @@ const FRACTION = /\.\d/;
 
 /** Matches a word that firmware prints in place of a number when a reading has failed. */
 const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)(\0|$)/i;
-
-/** Formats a path, such as `a.b[0]`, in the syntax of a column's `from` setting. */
-export function pathText(path: DocumentPath): string {
-  return path.map((step) =>
-    typeof step === "number" ? `[${step}]` : /^\w+$/.test(step) ? `.${step}` : `["${step}"]`
-  ).join("").replace(/^\./, "");
-}
 
 interface SampledField {
   readonly from: string;
