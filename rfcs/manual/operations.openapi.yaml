@@ -1258,7 +1258,7 @@ paths:
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
           schema: {type: object, additionalProperties: {type: string}}
         - {name: every, in: query, description: "The length of a bucket, such as 30s, 15m, 1h, 1d, 1w (from Monday), 1mo or 1y.", schema: {type: string}}
-        - {name: figures, in: query, description: "Any of count, avg, min, max, first, last, sum, increase, increase_resetting and increase_total. The last four come only when asked for. The increases give a counter's use: increase_resetting takes all zeros for a restart, increase_total takes them for failed reads if the counter goes on where it was, and increase guesses.", schema: {type: string}}
+        - {name: figures, in: query, description: "Any of count, avg, min, max, first, last, sum, increase, increase_resetting, increase_total, twa, held, first_at and last_at. Only the first six come by default. twa is the mean over time of the whole bucket, and held that from first_at to last_at, which are in Unix milliseconds. The increases give a counter's use: increase_resetting takes all zeros for a restart, increase_total takes them for failed reads if the counter goes on where it was, and increase guesses.", schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -1273,7 +1273,7 @@ paths:
                   rows: {type: array, items: {}}
                   returned: {type: number}
                   notes: {type: array, items: {}}
-                  notes_on: {type: object, description: "The notes on an `increase` from a rollup, on the `guesses` about a counter, and on `retention`."}
+                  notes_on: {type: object, description: "The notes on an `increase` from a rollup, on the `guesses` about a counter, on an `estimate` of the mean over time, and on `retention`."}
             text/csv: {}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}

@@ -18,12 +18,12 @@ export async function reachBack(
   table: IngestTable,
   rollup: Rollup,
 ): Promise<void> {
-  const { upTo, since } = await store.rollupState(rollup.name);
+  const { upTo, since, held } = await store.rollupState(rollup.name);
   if (since === undefined) return;
   const buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
   const source = new RollupSource(rollup, buckets, table, store);
   const write = (rows: RollupRow[], since: number | undefined) =>
-    store.changeRollup({ rollup: rollup.name, rows, replace: true, state: { upTo, since } });
+    store.changeRollup({ rollup: rollup.name, rows, replace: true, state: { upTo, since, held } });
   // The broker may have stopped before it had deleted all expired buckets.
   await removeChosen(store, { ...EVERY_ROW, table: rollup.name, time: BUCKET, to: since });
   let hasOlder = false;

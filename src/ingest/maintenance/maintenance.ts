@@ -234,10 +234,11 @@ export class IngestMaintenance {
   }
 
   async #watchIdle(): Promise<void> {
-    const now = toMilliseconds(this.context.clock.wall());
+    const { clock } = this.context;
+    const now = toMilliseconds(clock.wall());
     const isDue = (table: number) =>
       this.waiting.endOf(table) !== undefined ||
-      this.rollups[table].some((kept) => kept.isDue(now));
+      this.rollups[table].some((kept) => kept.isDue(now) || kept.repairs.isDue(clock.monotonic()));
     const changed = await this.#idle.takeChanged(isDue);
     for (const table of this.#stopped ? [] : changed) void this.#keepRollups(table, 0);
     this.#after(ROLLUP_EVERY_MS, () => this.#watchIdle());
@@ -272,6 +273,9 @@ export class IngestMaintenance {
       log.info("filling a rollup", { table: name, rows });
     });
     if (said) log.info("a rollup is filled", { table: name });
+    // All rows are counted even if this fails, so retention need not wait for it.
+    const repair = () => kept.repairMeans(this.provider, clock).catch(unlessFull);
+    await this.#attempt(`means in rollup ${name}`, repair);
   }
 
   async #buildIndexes(): Promise<void> {

@@ -1,5 +1,6 @@
 /** Collects the rows that a query reads, in the form that each kind of query needs. */
 import type { Cell, ScannedRow } from "../../storage/contract/ingest.ts";
+import { BYTES_OF_A_PIECE, HeldPieces } from "./held_pieces.ts";
 import type { Entry } from "./sorted_runs.ts";
 import { combineFigures, Groups, type Kept, Tally } from "./tally.ts";
 
@@ -7,6 +8,8 @@ import { combineFigures, Groups, type Kept, Tally } from "./tally.ts";
 export interface Collector<T> {
   /** Returns the collected entries in sorted order, and empties the collector. */
   take(): Iterable<Entry<T>>;
+  /** The memory that it has not charged, which has a bound of its own. */
+  readonly otherBytes?: number;
   /**
    * `into` and `later` are two partial values of the same result row, collected in different parts
    * of a large query.
@@ -86,14 +89,26 @@ export class Aggregates implements Collector<(Kept | undefined)[]> {
   tally: Tally;
   readonly combine = combineFigures;
 
-  constructor(private readonly charge: Charge) {
-    this.tally = new Tally(charge);
+  constructor(private readonly charge: Charge, readonly pieces: HeldPieces | null = null) {
+    this.tally = new Tally(charge, pieces);
+  }
+
+  get otherBytes(): number {
+    return (this.pieces?.count ?? 0) * BYTES_OF_A_PIECE;
   }
 
   take(): Iterable<Entry<(Kept | undefined)[]>> {
+    this.pieces?.settle();
     const rows = this.tally.rows();
-    this.tally = new Tally(this.charge);
+    this.tally = new Tally(this.charge, this.pieces);
     return rows.map(({ group, bucket, figures }) => [group, bucket, 0, [...figures]] as const);
+  }
+}
+
+/** Also computes the means over time. */
+export class HeldAggregates extends Aggregates {
+  constructor(charge: Charge) {
+    super(charge, new HeldPieces());
   }
 }
 

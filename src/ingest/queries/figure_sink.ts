@@ -1,6 +1,6 @@
 import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
 import type { Cell, ScannedRow } from "../../storage/contract/ingest.ts";
-import { readFigures } from "../../storage/tables/figures.ts";
+import { type FigureLayout, readFigures } from "../../storage/tables/figures.ts";
 import type { Aggregates } from "./collectors.ts";
 import type { CoarserReadings, Increases, SpanReader } from "./increases.ts";
 import type { RollupDays } from "./rollup_days.ts";
@@ -70,11 +70,11 @@ export class FigureSink {
    * Takes a row of a rollup, which has only the wanted values. Returns false if its bucket, which
    * lasts until `end`, does not lie within one bucket of the query.
    */
-  addFigures(row: ScannedRow, end: number): boolean {
+  addFigures(row: ScannedRow, layout: FigureLayout, end: number): boolean {
     const { buckets, grouped, outputs: { oldest, days } } = this;
     const bucket = buckets.start(row[1]);
     if (bucket !== buckets.start(end - 1)) return false;
-    const figures = this.#figuresOf(row);
+    const figures = this.#figuresOf(row, layout);
     this.increases?.addFigures(row, figures);
     if (days) figures.forEach((each, i) => each && days.add(i, row[1], each.count, 1));
     oldest?.forEach((at, i) => oldest[i] = Math.min(at, figures[i]?.first_at ?? at));
@@ -86,8 +86,9 @@ export class FigureSink {
   readonly addNeighbour = (row: ScannedRow): void => this.increases?.addRow(row, this.wanted);
 
   /** Does the same for a row of a rollup. */
-  readonly addNeighbourFigures = (row: ScannedRow): void =>
-    this.increases?.addFigures(row, this.#figuresOf(row));
+  addNeighbourFigures(row: ScannedRow, layout: FigureLayout): void {
+    this.increases?.addFigures(row, this.#figuresOf(row, layout));
+  }
 
   /** Counts the increases. Call it after all rows of the range. */
   async finish(
@@ -107,8 +108,8 @@ export class FigureSink {
     );
   }
 
-  #figuresOf(row: ScannedRow) {
-    const read = readFigures(row.slice(this.#start));
+  #figuresOf(row: ScannedRow, layout: FigureLayout) {
+    const read = readFigures(row, layout, this.#start);
     return this.#wantsAll ? read : this.wanted.map((is) => is ? read.shift() : undefined);
   }
 }

@@ -77,7 +77,13 @@ export class TableQueries {
         this.oldestImported,
       );
       const guesses = noteOnGuesses(inquiry.guesses);
-      const notesOn = { increase: result.notes ?? [], guesses, retention: onRetention };
+      const { estimate = [] } = result.notesOn ?? {};
+      const notesOn = {
+        ...result.notesOn,
+        increase: result.notes ?? [],
+        guesses,
+        retention: onRetention,
+      };
       if (result.source !== name && from < cutoff && onClocks.length === 0) {
         const deleted = await this.undatedDeletedBefore(name).catch(assuming(cutoff));
         if (from < deleted) onClocks.push(NOTE_ON_UNSET_CLOCK);
@@ -85,7 +91,7 @@ export class TableQueries {
       return {
         ...result,
         notesOn,
-        notes: [...result.notes ?? [], ...guesses, ...onRetention, ...onClocks],
+        notes: [...result.notes ?? [], ...guesses, ...estimate, ...onRetention, ...onClocks],
       };
     } catch (error) {
       inquiry.discard();

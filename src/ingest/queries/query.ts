@@ -5,8 +5,21 @@ import { INCREASES } from "./counters/kinds.ts";
 
 /** A query that names no figures gets these. */
 export const USUAL_FIGURES = ["count", "avg", "min", "max", "first", "last"] as const;
-export const FIGURES = [...USUAL_FIGURES, "sum", ...INCREASES] as const;
+export const FIGURES = [
+  ...USUAL_FIGURES,
+  "sum",
+  ...INCREASES,
+  "twa",
+  "held",
+  "first_at",
+  "last_at",
+] as const;
 export type Figure = typeof FIGURES[number];
+
+/** Returns true if a query asks for a mean over time. */
+export function wantsMean({ figures }: TableQuery): boolean {
+  return figures.includes("twa") || figures.includes("held");
+}
 
 export interface TableQuery {
   readonly kind: "last" | "series" | "changes";
@@ -51,7 +64,9 @@ export interface QueryResult extends Disposable {
   readonly large: boolean;
   readonly notes?: readonly string[];
   /** Those of the notes that have these subjects. */
-  readonly notesOn?: Readonly<Record<"increase" | "guesses" | "retention", readonly string[]>>;
+  readonly notesOn?: Readonly<
+    Partial<Record<"increase" | "guesses" | "retention" | "estimate", readonly string[]>>
+  >;
 }
 
 export type AnswerRow = readonly [time: number, ...cells: Cell[]];

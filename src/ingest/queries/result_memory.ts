@@ -59,7 +59,8 @@ export class ResultMemory<T, C extends Collector<T>> implements Disposable {
     this.#runs = new SortedRuns(folder);
     this.#unregister = memory.add({
       name: "answers",
-      measure: (report) => report(this.#points * BYTES_OF_A_POINT, "table", table),
+      measure: (report) =>
+        report(this.#points * BYTES_OF_A_POINT + (this.collector.otherBytes ?? 0), "table", table),
     });
   }
 

@@ -1,6 +1,7 @@
 import type { Cell, RollupRow } from "../../storage/contract/ingest.ts";
 import { type Figures, merged } from "../../storage/tables/figures.ts";
 import { type IncreaseFigure, INCREASES } from "./counters/kinds.ts";
+import { HeldPieces, type WithPieces } from "./held_pieces.ts";
 
 /**
  * A map whose key is the list of values in a row's GROUP BY columns. The last lookup is cached,
@@ -52,6 +53,7 @@ function rank(cell: Cell): number {
  */
 export type Kept =
   & Figures
+  & WithPieces
   & { firstId?: number; lastId?: number }
   & { [_ in IncreaseFigure]?: number };
 
@@ -65,6 +67,8 @@ const NO_FIGURES: Kept = {
   first_at: Infinity,
   last: 0,
   last_at: -Infinity,
+  held: 0,
+  isEstimate: false,
 };
 
 export function combineFigures(into: (Kept | undefined)[], later: (Kept | undefined)[]): void {
@@ -90,10 +94,21 @@ export function combineFigures(into: (Kept | undefined)[], later: (Kept | undefi
 export class Tally {
   /** The number of buckets that have aggregates, summed over all groups. */
   size = 0;
-  readonly groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
+  readonly #groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
 
-  /** @param grows called before a new time bucket is added to a group */
-  constructor(private readonly grows?: (group: readonly Cell[]) => void) {}
+  /**
+   * @param grows called before a new time bucket is added to a group
+   * @param pieces null if nobody needs the means over time
+   */
+  constructor(
+    private readonly grows?: (group: readonly Cell[]) => void,
+    private readonly pieces: HeldPieces | null = new HeldPieces(),
+  ) {}
+
+  get groups(): Groups<Map<number, (Kept | undefined)[]>> {
+    this.pieces?.settle();
+    return this.#groups;
+  }
 
   /** @param start the position of the first value in `values` */
   addRow(
@@ -121,7 +136,11 @@ export class Tally {
         last_at: at,
         firstId: id,
         lastId: id,
+        held: NaN,
+        isEstimate: true,
+        pieces: undefined,
       };
+      this.pieces?.addReading(kept, kept.count === 0, id, at, n);
       kept.count++;
       kept.sum += n;
       kept.min = Math.min(kept.min, n);
@@ -142,7 +161,12 @@ export class Tally {
   addFigures({ group, bucket, figures }: RollupRow): void {
     if (!figures.some(Boolean)) return;
     const all = this.#at(group, bucket, figures.length);
-    figures.forEach((each, i) => all[i] = merged(all[i], each));
+    figures.forEach((each, i) => {
+      if (each === undefined) return;
+      const kept = all[i];
+      this.pieces?.addSpan(kept ?? each, !kept?.count, each);
+      all[i] = merged(kept, each);
+    });
   }
 
   /** Adds the use of a counter, which is number `value` of `values`, to a bucket. */
@@ -169,7 +193,7 @@ export class Tally {
   }
 
   #at(group: readonly Cell[], bucket: number, values: number): (Kept | undefined)[] {
-    const buckets = this.groups.of(group);
+    const buckets = this.#groups.of(group);
     let all = buckets.get(bucket);
     if (all === undefined) {
       this.grows?.(group);

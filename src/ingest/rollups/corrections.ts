@@ -3,8 +3,8 @@ import type { IngestScan, RollupRow, RollupState } from "../../storage/contract/
 import {
   BUCKET,
   type Correction,
-  figureColumns,
   type Figures,
+  layoutOf,
   readFigures,
 } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
@@ -116,11 +116,12 @@ export class RollupCorrections {
     const { rollup: { name: table, by, values }, buckets, store } = this.source;
     const from = buckets.start(0);
     const to = buckets.start(FIRST_VALID_TIME);
-    const columns = [...by, ...figureColumns(values).map(({ name }) => name)];
+    const layout = layoutOf(values);
+    const columns = [...by, ...layout.columns];
     const stored = new Tally();
     for await (const rows of store.scan({ ...EVERY_ROW, table, time: BUCKET, from, to, columns })) {
       for (const [, bucket, ...group] of rows) {
-        const figures = readFigures(group.splice(by.length));
+        const figures = readFigures(group.splice(by.length), layout);
         if (totals.of(group).length > 0) stored.addFigures({ group, bucket, figures });
       }
     }

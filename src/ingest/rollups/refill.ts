@@ -1,7 +1,13 @@
 import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { LATEST } from "../../platform/time/buckets.ts";
 import type { RollupRow, RollupState } from "../../storage/contract/ingest.ts";
-import { figureCells, merged, readFigures } from "../../storage/tables/figures.ts";
+import {
+  figureCells,
+  type FigureLayout,
+  layoutOf,
+  merged,
+  readFigures,
+} from "../../storage/tables/figures.ts";
 import { type Entry, SortedRuns } from "../queries/sorted_runs.ts";
 import { Tally } from "../queries/tally.ts";
 import { isCounted, type RollupSource } from "./source.ts";
@@ -24,6 +30,7 @@ export async function* wholeBuckets(
   progress: (rows: number) => void,
   to = LATEST,
 ): AsyncIterable<RollupRow[]> {
+  const layout = layoutOf(source.rollup.values, source.rollup.values);
   let first = Infinity;
   let last = -Infinity;
   try {
@@ -40,13 +47,17 @@ export async function* wholeBuckets(
       read += rows.length;
       progress(read);
       if (tally.size < MOST_IN_MEMORY || last < source.buckets.end(first)) continue;
-      await runs.add(entriesOf(tally), ROWS_A_BLOCK);
+      await runs.add(entriesOf(tally, layout), ROWS_A_BLOCK);
       tally = new Tally();
     }
     if (runs.count === 0) yield [...tally.rows()];
-    else await runs.add(entriesOf(tally), ROWS_A_BLOCK);
-    for await (const entries of runs.merged(combine)) {
-      yield entries.map(([group, bucket, , all]) => ({ group, bucket, figures: readFigures(all) }));
+    else await runs.add(entriesOf(tally, layout), ROWS_A_BLOCK);
+    for await (const entries of runs.merged((into, later) => combine(into, later, layout))) {
+      yield entries.map(([group, bucket, , all]) => ({
+        group,
+        bucket,
+        figures: readFigures(all, layout),
+      }));
     }
   } catch (error) {
     if (!(error instanceof TemporaryFileFailure)) throw error;
@@ -57,11 +68,14 @@ export async function* wholeBuckets(
   }
 }
 
-function entriesOf(tally: Tally): Iterable<Entry<FigureCells>> {
-  return tally.rows().map(({ group, bucket, figures }) => [group, bucket, 0, figureCells(figures)]);
+function entriesOf(tally: Tally, layout: FigureLayout): Iterable<Entry<FigureCells>> {
+  return tally.rows().map((
+    { group, bucket, figures },
+  ) => [group, bucket, 0, figureCells(figures, layout)]);
 }
 
-function combine(into: FigureCells, later: FigureCells): void {
-  const others = readFigures(later);
-  Object.assign(into, figureCells(readFigures(into).map((own, i) => merged(own, others[i]))));
+function combine(into: FigureCells, later: FigureCells, layout: FigureLayout): void {
+  const others = readFigures(later, layout);
+  const both = readFigures(into, layout).map((own, i) => merged(own, others[i]));
+  Object.assign(into, figureCells(both, layout));
 }

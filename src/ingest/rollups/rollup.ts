@@ -1,6 +1,11 @@
 import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../../platform/time/buckets.ts";
-import { datedFrom, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
+import {
+  type Clock,
+  datedFrom,
+  fromMilliseconds,
+  toMilliseconds,
+} from "../../platform/time/clock.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type {
@@ -13,6 +18,7 @@ import type {
 import { BUCKET, type Correction } from "../../storage/tables/figures.ts";
 import { covers } from "../../topics/filter.ts";
 import { scanPlaced, timestampColumn } from "../queries/early_times.ts";
+import { estimatedBuckets, HeldRepairs } from "./held_repairs.ts";
 import { placeOnce } from "./placed.ts";
 import { wholeBuckets } from "./refill.ts";
 import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../maintenance/removal.ts";
@@ -43,6 +49,7 @@ export class KeptRollup {
   filling = false;
   /** Resolves when queries may read the rollup after a start. */
   ready: Promise<void> | undefined;
+  readonly repairs: HeldRepairs;
   #state: RollupState | undefined;
   /** The rows up to this id were counted by an earlier run, so no clock step moves them. */
   #upToAtStart: number | undefined;
@@ -62,6 +69,7 @@ export class KeptRollup {
     temporaryFolder?: string,
   ) {
     this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
+    this.repairs = new HeldRepairs(rollup.name);
     this.#source = new RollupSource(rollup, this.buckets, table, store, temporaryFolder);
   }
 
@@ -159,6 +167,16 @@ export class KeptRollup {
     }
     if (read > 0) await write();
     this.filling = false;
+  }
+
+  /** Computes the means over time that late rows have made estimates, if it is time to. */
+  repairMeans(provider: Provider, clock: Pick<Clock, "monotonic">): Promise<void> {
+    return this.repairs.run(provider, clock, async (span) => {
+      const state = await this.#known();
+      for await (const rows of estimatedBuckets(this.#source, state, span)) {
+        await this.#change(rows, false, state, "hold");
+      }
+    });
   }
 
   /** Gives added values their figures for the rows that the rollup has counted already. */
@@ -363,7 +381,8 @@ export class KeptRollup {
       // Clear the cached state. After a failure, only the database knows whether the change was
       // committed.
       this.#state = undefined;
-      await this.store.changeRollup({ rollup, values, filled, rows, replace, correction, state });
+      const change = { rollup, values, filled, rows, replace, correction, state };
+      this.repairs.add(await this.store.changeRollup(change));
       this.#state = state;
     });
   }

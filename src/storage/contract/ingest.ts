@@ -158,7 +158,12 @@ export interface RollupState {
   readonly unfilled?: readonly string[];
   /** The former values, whose figures stay in the rollup's table. */
   readonly removed?: readonly string[];
+  /** The values for whose mean over time the rollup's table has a column. */
+  readonly held?: readonly string[];
 }
+
+/** The starts of the first and the last of some buckets. */
+export type BucketSpan = readonly [first: number, last: number];
 
 export interface RollupRow {
   readonly bucket: number;
@@ -222,7 +227,8 @@ export interface IngestStore {
    */
   lastIds(tables: readonly string[], background?: boolean): Promise<number[]>;
   rollupState(rollup: string, background?: boolean): Promise<RollupState>;
-  changeRollup(change: RollupChange): Promise<void>;
+  /** Returns the span of the changed buckets whose mean over time has become an estimate. */
+  changeRollup(change: RollupChange): Promise<BucketSpan | undefined>;
   /**
    * True while a column that was added to the configuration has not been filled in for all existing
    * rows. Calls to `buildIndexes` fill it in.

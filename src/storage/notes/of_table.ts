@@ -7,6 +7,7 @@ import {
   BIRTHS_RECALLED,
   OLDEST_IMPORTED,
   OMITTED_RETAINED,
+  ROLLUP_DISORDER,
   ROLLUP_PLACED,
   SAVED_TABLE,
   TABLE_WILL,
@@ -41,5 +42,8 @@ export async function forgetTableNotes(
   await forget(TAKES_RETAINED, `retained/${table}`);
   await forget(OMITTED_RETAINED, `omitted/${table}/+`);
   for (const name of [table, ...rollups]) await forget(RETENTION_MARKS, `table/${name}`);
-  for (const name of rollups) await forget(ROLLUP_PLACED, name);
+  for (const name of rollups) {
+    await forget(ROLLUP_PLACED, name);
+    await forget(ROLLUP_DISORDER, `${name}/+/+`);
+  }
 }

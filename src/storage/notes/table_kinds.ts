@@ -24,9 +24,20 @@ const ids = tuple(figure, figure);
 /** Says that the early rows of a rollup are placed. */
 export const ROLLUP_PLACED = noteKind({
   store: "$saguin/rollups",
-  topics: /^/,
+  topics: /^[^/]*$/,
   shape: oneOf(true),
   effect: "the early rows of the rollup are placed again",
+});
+
+/**
+ * Says that late rows have left the mean over time of some buckets an estimate. Its topic is
+ * `<rollup>/<first bucket>/<last bucket>`, since earlier releases take only `true` in this store.
+ */
+export const ROLLUP_DISORDER = noteKind({
+  store: "$saguin/rollups",
+  topics: /\//,
+  shape: oneOf(true),
+  effect: "the mean over time of some buckets stays an estimate",
 });
 
 export const UNDATED_SPANS = noteKind({

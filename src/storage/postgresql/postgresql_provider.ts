@@ -32,6 +32,7 @@ import { ValueAges } from "./reads/value_ages.ts";
 import type { IngestStore, IngestTable } from "../contract/ingest.ts";
 import { PostgresqlIngest } from "./tables/store.ts";
 import { impatient } from "./tables/locks.ts";
+import { addHeldColumns } from "./tables/held_columns.ts";
 import { openTables } from "./tables/opening.ts";
 import { TableWrites } from "./tables/writes.ts";
 import { HAS_STANDBY, PostgresqlTransactions } from "./client/transactions.ts";
@@ -213,6 +214,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       [],
       maxBytes !== undefined,
     );
+    await addHeldColumns(transactions, options.ingest ?? [], options);
     this.#bytesOnDisk = bytesOnDisk;
     const ages = this.#ages;
     const segments = new PostgresqlSegments(states, found.unsealed, (channel, error) => {
@@ -309,6 +311,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
         open,
         maxBytes !== undefined,
       );
+      await addHeldColumns(transactions, wanted, this.options);
       writer.used = used;
       tables.add(maintenances);
       const { statementTimeoutMs } = this.options;

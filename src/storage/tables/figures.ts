@@ -2,17 +2,15 @@
  * Stores and merges aggregates, such as the count, sum, minimum and maximum of a numeric column
  * over a time interval.
  */
-import type { RollupChange, RollupRow } from "../contract/ingest.ts";
+import type { BucketSpan, RollupChange, RollupRow } from "../contract/ingest.ts";
+import { extend, heldColumn, type HeldSpan } from "./held.ts";
 
-export interface Figures {
+export interface Figures extends HeldSpan {
   count: number;
   sum: number;
   min: number;
   max: number;
   first: number;
-  first_at: number;
-  last: number;
-  last_at: number;
 }
 
 const FIELDS = ["count", "sum", "min", "max", "first", "first_at", "last", "last_at"] as const;
@@ -26,18 +24,65 @@ export function figureColumns(values: readonly string[]): { name: string; whole:
   );
 }
 
-/** An undefined item in `all` means that the column had no numbers in the time bucket. */
-export function figureCells(all: readonly (Figures | undefined)[]): (number | null)[] {
-  return all.flatMap((figures) => FIELDS.map((field, i) => figures?.[field] ?? (i ? null : 0)));
+/** The columns of some values of a rollup. Those for the means over time come last. */
+export interface FigureLayout {
+  readonly columns: readonly string[];
+  /** Says for each value whether it has a column for its mean over time. */
+  readonly hasHeld: readonly boolean[];
 }
 
-export function readFigures(cells: readonly unknown[]): (Figures | undefined)[] {
-  const all: (Figures | undefined)[] = [];
-  for (let at = 0; at < cells.length; at += FIELDS.length) {
-    const [count, sum, min, max, first, first_at, last, last_at] = cells.slice(at) as number[];
-    all.push(count > 0 ? { count, sum, min, max, first, first_at, last, last_at } : undefined);
-  }
-  return all;
+/** @param held the values that have a column for their mean over time */
+export function layoutOf(values: readonly string[], held: readonly string[] = []): FigureLayout {
+  const hasHeld = values.map((value) => held.includes(value));
+  const means = values.filter((_, i) => hasHeld[i]).map(heldColumn);
+  return { columns: [...figureColumns(values).map(({ name }) => name), ...means], hasHeld };
+}
+
+/** An undefined item in `all` means that the column had no numbers in the time bucket. */
+export function figureCells(
+  all: readonly (Figures | undefined)[],
+  { hasHeld }: FigureLayout,
+): (number | null)[] {
+  const cells = all.flatMap((figures) =>
+    FIELDS.map((field, i) => figures?.[field] ?? (i ? null : 0))
+  );
+  all.forEach((each, i) => hasHeld[i] && cells.push(each?.isEstimate === false ? each.held : null));
+  return cells;
+}
+
+/** @param start the position of the first figure in `cells` */
+export function readFigures(
+  cells: readonly unknown[],
+  { hasHeld }: FigureLayout,
+  start = 0,
+): (Figures | undefined)[] {
+  const numbers = cells as number[];
+  let heldAt = start + hasHeld.length * FIELDS.length;
+  return hasHeld.map((has, i) => {
+    const at = start + i * FIELDS.length;
+    const held = has ? numbers[heldAt++] : undefined;
+    const count = numbers[at];
+    if (!(count > 0)) return undefined;
+    const [sum, min, max] = [numbers[at + 1], numbers[at + 2], numbers[at + 3]];
+    // An older broker leaves the mean of a bucket as it was, when it changes the other figures.
+    const isEstimate = typeof held !== "number" || held < min || held > max;
+    return {
+      count,
+      sum,
+      min,
+      max,
+      first: numbers[at + 4],
+      first_at: numbers[at + 5],
+      last: numbers[at + 6],
+      last_at: numbers[at + 7],
+      held: isEstimate ? sum / count : held,
+      isEstimate,
+    };
+  });
+}
+
+export function widened(span: BucketSpan | undefined, bucket: number): BucketSpan {
+  return [Math.min(bucket, span?.[0] ?? bucket), Math.max(bucket, span?.[1] ?? bucket)];
 }
 
 /**
@@ -46,6 +91,16 @@ export function readFigures(cells: readonly unknown[]): (Figures | undefined)[] 
  */
 export function merged(into: Figures | undefined, later: Figures | undefined): Figures | undefined {
   if (into === undefined || later === undefined) return into ?? later;
+  // A later row also follows a reading of the same time, so it may not end where `into` begins.
+  const isEarlier = later.first_at < into.first_at;
+  const touches = isEarlier && later.last_at === into.first_at;
+  const { first_at, last, last_at, held, isEstimate } = isEarlier ? later : into;
+  const span = { first_at, last, last_at, held, isEstimate: isEstimate || touches };
+  extend(span, isEarlier ? into : later);
+  if (later.count > 0) {
+    into.held = into.count > 0 ? span.held : later.held;
+    into.isEstimate = into.count > 0 ? span.isEstimate : later.isEstimate;
+  }
   into.count += later.count;
   into.sum += later.sum;
   into.min = Math.min(into.min, later.min);
@@ -65,34 +120,42 @@ export function merged(into: Figures | undefined, later: Figures | undefined): F
  * - `withdraw` takes source rows out of a bucket.
  * - `complete` adds source rows, unless the bucket already counts as many rows as its table has.
  * - `refill` replaces figures by those of all stored rows, unless that would lose deleted rows.
+ * - `hold` takes only the mean over time, and only if the bucket still has all its rows.
  */
-export type Correction = "withdraw" | "complete" | "refill";
+export type Correction = "withdraw" | "complete" | "refill" | "hold";
 
-/** Returns the columns that a change reads and writes. Those of removed values come last. */
-export function changedColumns(configured: readonly string[], change: RollupChange): string[] {
-  const { values = configured, state: { removed = [] } } = change;
-  return figureColumns([...new Set([...values, ...removed])]).map(({ name }) => name);
-}
+/** Computes the rows that one change of a rollup writes. */
+export class ChangedRows {
+  /** The columns that the change reads and writes. Removed values follow the others. */
+  readonly layout: FigureLayout;
+  /** The buckets so far whose mean over time is not stored, because it would be an estimate. */
+  estimated: BucketSpan | undefined;
 
-/**
- * Returns the aggregates that a row of a rollup has after a change. If all of them are undefined,
- * the row must be deleted.
- * @param stored the row's cells in `columns`, or an empty list if there is no row yet
- */
-export function changedFigures(
-  columns: readonly string[],
-  stored: readonly unknown[],
-  { figures, others = [] }: RollupRow,
-  { replace, correction }: RollupChange,
-): readonly (Figures | undefined)[] {
-  const olds = readFigures(stored);
-  return Array.from({ length: columns.length / FIELDS.length }, (_, i) => {
-    const own = figures[i];
-    if (correction === "refill") return refilled(olds[i], own);
-    if (correction === "withdraw") return withdrawn(olds[i], own, others[i]);
-    if (correction === "complete") return completed(olds[i], own, others[i]);
-    return replace ? own : merged(olds[i], own);
-  });
+  constructor(configured: readonly string[], private readonly change: RollupChange) {
+    const { values = configured, state: { removed = [], held } } = change;
+    this.layout = layoutOf([...new Set([...values, ...removed])], held);
+  }
+
+  /**
+   * Returns the cells of a row after the change, or undefined if the row must be deleted.
+   * @param stored the row's cells in the layout, or an empty list if there is no row yet
+   */
+  cellsOf(row: RollupRow, stored: readonly unknown[]): (number | null)[] | undefined {
+    const { layout, change: { replace, correction } } = this;
+    const { bucket, figures, others = [] } = row;
+    const all = readFigures(stored, layout).map((old, i) => {
+      const own = figures[i];
+      if (correction === "hold") return reheld(old, own);
+      if (correction === "refill") return refilled(old, own);
+      if (correction === "withdraw") return withdrawn(old, own, others[i]);
+      if (correction === "complete") return completed(old, own, others[i]);
+      return replace ? own : merged(old, own);
+    });
+    if (all.some((each, i) => each?.isEstimate && figures[i] && layout.hasHeld[i])) {
+      this.estimated = widened(this.estimated, bucket);
+    }
+    return all.some(Boolean) ? figureCells(all, layout) : undefined;
+  }
 }
 
 function countOf(figures: Figures | undefined): number {
@@ -106,7 +169,8 @@ function countOf(figures: Figures | undefined): number {
 function withdrawn(stored?: Figures, gone?: Figures, others?: Figures): Figures | undefined {
   if (stored === undefined || gone === undefined) return stored;
   if (stored.count <= gone.count + countOf(others)) return others;
-  const rest = { ...stored, count: stored.count - gone.count, sum: stored.sum - gone.sum };
+  const count = stored.count - gone.count;
+  const rest = { ...stored, count, sum: stored.sum - gone.sum, isEstimate: true };
   if (gone.last_at >= stored.last_at) {
     rest.last = others?.last ?? stored.first;
     rest.last_at = others?.last_at ?? stored.first_at;
@@ -121,6 +185,12 @@ function withdrawn(stored?: Figures, gone?: Figures, others?: Figures): Figures 
 function completed(stored?: Figures, own?: Figures, others?: Figures): Figures | undefined {
   if (countOf(stored) >= countOf(own) + countOf(others)) return stored;
   return merged(countOf(stored) < countOf(others) ? { ...others! } : stored, own);
+}
+
+function reheld(stored?: Figures, own?: Figures): Figures | undefined {
+  const isWhole = own !== undefined && stored?.count === own.count &&
+    stored.first_at === own.first_at && stored.last_at === own.last_at;
+  return isWhole ? { ...stored, held: own.held, isEstimate: own.isEstimate } : stored;
 }
 
 function refilled(stored?: Figures, own?: Figures): Figures | undefined {

@@ -5,6 +5,7 @@
 import { type IngestTable, type Rollup, timeColumnOf, typesOf } from "../../config/ingest/table.ts";
 import { writeDuration } from "../../config/values/units.ts";
 import type { RollupChange, RollupState } from "../contract/ingest.ts";
+import { heldColumn, heldValues } from "./held.ts";
 
 export interface RollupDefinition {
   readonly of: string;
@@ -50,11 +51,29 @@ export function storedValues({ values, removed = [] }: RollupDefinition): string
   return [...values, ...removed];
 }
 
-export function stateOf(definition: string, upTo: number, since: number | null): RollupState {
+/** Returns the values that have their column for the mean over time, and those that still need it. */
+export function heldAmong(
+  definition: string,
+  columns: readonly string[],
+): { held: string[]; missing: string[] } {
+  const stored: RollupDefinition = JSON.parse(definition);
+  const wanted = heldValues(stored.by, storedValues(stored));
+  const held = wanted.filter((value) => columns.includes(heldColumn(value)));
+  return { held, missing: wanted.filter((value) => !held.includes(value)) };
+}
+
+/** @param columns those of the rollup's table */
+export function stateOf(
+  definition: string,
+  columns: readonly string[],
+  upTo: number,
+  since: number | null,
+): RollupState {
   const { unfilled, removed }: RollupDefinition = JSON.parse(definition);
   return {
     upTo,
     since: since ?? undefined,
+    held: heldAmong(definition, columns).held,
     ...unfilled && { unfilled },
     ...removed && { removed },
   };

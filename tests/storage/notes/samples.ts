@@ -225,6 +225,7 @@ export const SAMPLES: readonly Sample[] = [
   samples(table.TAKES_RETAINED, "retained/b", true),
   samples(table.OMITTED_RETAINED, "omitted/b/ca978112ca1bbdcafac231b39a23dc4d", true),
   samples(table.ROLLUP_PLACED, "daily", true),
+  samples(table.ROLLUP_DISORDER, "daily/0/86400000", true),
   samples(table.UNDATED_SPANS, "climate", [["home/hall", 1, MS, MS]]),
   samples(table.TABLE_WILL, "links/7/tug7", { kind: "will", cells: { state: "lost" } }, {
     kind: "death",

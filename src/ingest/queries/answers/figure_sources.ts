@@ -7,7 +7,7 @@ import type {
   RollupState,
   ScannedRow,
 } from "../../../storage/contract/ingest.ts";
-import { BUCKET, figureColumns, readFigures } from "../../../storage/tables/figures.ts";
+import { BUCKET, layoutOf, readFigures } from "../../../storage/tables/figures.ts";
 import type { KeptRollup } from "../../rollups/rollup.ts";
 import { type Aggregates, EveryRow } from "../collectors.ts";
 import { isIncrease } from "../counters/kinds.ts";
@@ -20,6 +20,7 @@ import {
   narrowed,
   type SpanReader,
 } from "../increases.ts";
+import { wantsMean } from "../query.ts";
 import type { ResultMemory } from "../result_memory.ts";
 import type { Kept } from "../tally.ts";
 import type { Inquiry } from "./inquiry.ts";
@@ -82,7 +83,7 @@ async function addFromRollup(
   inquiry: Inquiry,
   sink: FigureSink,
   kept: KeptRollup,
-  { upTo, since = EARLIEST, unfilled = [] }: RollupState,
+  { upTo, since = EARLIEST, unfilled = [], held }: RollupState,
   others: OtherSources,
 ): Promise<boolean> {
   const { time, by, values, from: first = EARLIEST, to: end = LATEST } = inquiry.query;
@@ -94,17 +95,20 @@ async function addFromRollup(
   // A reload may have removed a value while the query waited.
   const isCounted = (value: string) => rollup.values.includes(value) && !unfilled.includes(value);
   const counted = sink.only((i) => isCounted(values[i]));
-  const names = figureColumns(values.filter((_, i) => counted.wanted[i])).map(({ name }) => name);
+  const layout = layoutOf(
+    values.filter((_, i) => counted.wanted[i]),
+    wantsMean(inquiry.query) ? held : [],
+  );
   const rest = sink.only((i) => !counted.wanted[i]);
   const own = rowsFor(inquiry, sink);
   if (sink.increases !== undefined) {
     const read = (scan: IngestScan) => inquiry.pieces(scan);
     if (rest.wanted.includes(true) || await mixesTopics(rollup, own, values, read)) return false;
   }
-  const columns = [...sink.increases?.columns ?? by, ...names];
+  const columns = [...sink.increases?.columns ?? by, ...layout.columns];
   const scan = { ...choice, table: rollup.name, time: BUCKET, from, to, columns };
   for await (const rows of inquiry.pieces(scan)) {
-    for (const row of rows) if (!counted.addFigures(row, stored.end(row[1]))) return false;
+    for (const row of rows) if (!counted.addFigures(row, layout, stored.end(row[1]))) return false;
   }
   if (rest.wanted.includes(true)) {
     await fromRows(inquiry, { ...own, from, to }, (row) => row[0] > upTo || rest.addRow(row));
@@ -129,11 +133,12 @@ async function addFromRollup(
     if (at >= from && at < to) sink.addRow([id, at, ...cells]);
     else if (at < lowest || at >= highest) sink.addNeighbour([id, at, ...cells]);
   });
+  const addNeighbourFigures = (row: ScannedRow) => sink.addNeighbourFigures(row, layout);
   await finishIncreases(inquiry, sink, others, async (near, far, among) => {
     const parts = [
       [own, Math.max(near, lowest), Math.min(far, highest), sink.addNeighbour],
-      [scan, near, Math.min(far, lowest), sink.addNeighbourFigures],
-      [scan, Math.max(near, highest), far, sink.addNeighbourFigures],
+      [scan, near, Math.min(far, lowest), addNeighbourFigures],
+      [scan, Math.max(near, highest), far, addNeighbourFigures],
     ] as const;
     for (const [source, from, to, take] of parts) {
       if (from < to) await inquiry.read(narrowed(source, from, to, among), take);
@@ -171,13 +176,14 @@ function coarserReadings(
   const choice = kept.translate(inquiry.query.choice);
   if (choice === undefined) return undefined;
   const own = values.filter((value) => kept.rollup.values.includes(value));
-  const columns = [...device, ...figureColumns(own).map(({ name }) => name)];
+  const layout = layoutOf(own);
+  const columns = [...device, ...layout.columns];
   const scan = { ...choice, table: kept.rollup.name, time: BUCKET, columns };
   return {
     buckets: kept.buckets,
     read: (span, take) =>
       inquiry.read(narrowed(scan, ...span), ([, , ...cells]) => {
-        const figures = readFigures(cells.splice(device.length));
+        const figures = readFigures(cells.splice(device.length), layout);
         take(cells, values.map((value) => figures[own.indexOf(value)]));
       }),
   };

@@ -1,16 +1,18 @@
 /** The answer with figures for each bucket. It chooses the table or a rollup for each value. */
 import { type Buckets, EARLIEST, LATEST } from "../../../platform/time/buckets.ts";
+import type { Cell } from "../../../storage/contract/ingest.ts";
 import { BUCKET } from "../../../storage/tables/figures.ts";
 import type { KeptRollup } from "../../rollups/rollup.ts";
-import { Aggregates } from "../collectors.ts";
+import { Aggregates, HeldAggregates } from "../collectors.ts";
 import { isIncrease } from "../counters/kinds.ts";
 import { FigureSink } from "../figure_sink.ts";
 import { deviceColumns, noteOnIncrease } from "../increases.ts";
-import type { Figure, QueryResult, TableQuery } from "../query.ts";
+import { type Figure, type QueryResult, type TableQuery, wantsMean } from "../query.ts";
 import type { Kept } from "../tally.ts";
 import { addFromSource, type AggregateMemory, increasesFor } from "./figure_sources.ts";
 import { FinerSources, finerThan } from "./finer_sources.ts";
 import { type Inquiry, resultOf } from "./inquiry.ts";
+import { NOTE_ON_ESTIMATE, TimeWeighted } from "./time_weighted.ts";
 
 /**
  * The first fitting rollup answers, or else the table. A value is taken from another
@@ -46,7 +48,11 @@ export async function answerFigures(
     return await answerFigures(inquiry, buckets, fitting.filter((kept) => kept !== unfit));
   }
   const name = sources.find(Boolean)?.rollup.name ?? inquiry.scan.table;
-  return { ...await answerOf(inquiry, name, answer.memory), notes: answer.notes };
+  const twa = inquiry.query.figures.includes("twa")
+    ? new TimeWeighted(inquiry, buckets)
+    : undefined;
+  await twa?.readBefore(sources);
+  return { ...await answerOf(inquiry, name, answer.memory, twa), notes: answer.notes };
 }
 
 function wantsIncrease({ figures }: TableQuery): boolean {
@@ -146,7 +152,9 @@ async function fromSources(
 ): Promise<{ memory: AggregateMemory; notes: string[] } | { unfit: KeptRollup }> {
   const { by } = inquiry.query;
   inquiry.discard();
-  const memory: AggregateMemory = inquiry.collect(Aggregates);
+  const memory: AggregateMemory = inquiry.collect(
+    wantsMean(inquiry.query) ? HeldAggregates : Aggregates,
+  );
   inquiry.rowsFrom = Infinity;
   inquiry.guesses.clear();
   const notes: string[] = [];
@@ -175,17 +183,32 @@ function isCoarserCopy(other: KeptRollup, kept: KeptRollup): boolean {
     `${other.rollup.by.toSorted()}` === `${kept.rollup.by.toSorted()}`;
 }
 
-function answerOf(inquiry: Inquiry, source: string, memory: AggregateMemory): Promise<QueryResult> {
+async function answerOf(
+  inquiry: Inquiry,
+  source: string,
+  memory: AggregateMemory,
+  weighted: TimeWeighted | undefined,
+): Promise<QueryResult> {
   const { by, values, figures: wanted } = inquiry.query;
   const columns = values.flatMap((value) => wanted.map((figure) => `${value}_${figure}`));
-  return resultOf(source, [...by, ...columns], memory, ([group, bucket, , figures]) => [
-    bucket,
-    ...group,
-    ...figures.flatMap((each) => wanted.map((name) => figureOf(each, name))),
-  ]);
+  const { pieces } = memory.collector;
+  const result = await resultOf(source, [...by, ...columns], memory, ([group, bucket, , all]) => {
+    const row: [number, ...Cell[]] = [bucket, ...group];
+    all.forEach((each, i) => {
+      const twa = each?.count ? weighted?.next(group, bucket, i, each) : undefined;
+      // The parts of a very large answer are joined too late for a note.
+      const isUntold = each?.isEstimate && !pieces?.hasEstimate;
+      for (const name of wanted) {
+        if (isUntold && (name === "twa" || name === "held")) row.push(null);
+        else row.push(name === "twa" ? twa ?? null : figureOf(each, name));
+      }
+    });
+    return row;
+  });
+  return pieces?.hasEstimate ? { ...result, notesOn: { estimate: [NOTE_ON_ESTIMATE] } } : result;
 }
 
-function figureOf(figures: Kept | undefined, name: Figure): number | null {
+function figureOf(figures: Kept | undefined, name: Exclude<Figure, "twa">): number | null {
   if (isIncrease(name)) return figures === undefined ? null : figures[name] ?? 0;
   // A bucket without readings has an increase if a reading on its end closes it.
   if (figures === undefined || figures.count === 0) return name === "count" ? 0 : null;

@@ -18,7 +18,7 @@ export const FIND_PROGRESS_COLUMN: Statement = [
 ];
 
 /** All writes wait while the change waits for its lock, which a dump holds until it ends. */
-const LIMIT_WAIT: Statement = ["SELECT set_config('lock_timeout', '500', true)"];
+export const LIMIT_WAIT: Statement = ["SELECT set_config('lock_timeout', '500', true)"];
 const RETRY_MS = 10_000;
 
 /** Returns the statements that add the column, or none if it is there. */

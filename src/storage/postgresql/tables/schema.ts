@@ -24,6 +24,7 @@ import {
 import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql.ts";
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
+import { heldColumn, heldValues } from "../../tables/held.ts";
 import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
 import { ddl, dropColumn } from "../schema/ddl.ts";
 import { columnTypes, THIS_SCHEMA } from "../schema/schema.ts";
@@ -139,9 +140,10 @@ function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
   const { by, values } = rollup;
   const wide = isWide(rollup);
   const stored = tableOfRollup(rollup);
-  const figures = wide
-    ? arraysOf(rollup).map(({ array }) => `${array} float8[]`)
-    : columnsOfValues(values);
+  const figures = wide ? arraysOf(rollup).map(({ array }) => `${array} float8[]`) : [
+    ...columnsOfValues(values),
+    ...heldValues(by, values).map((value) => columnSql(heldColumn(value), "REAL")),
+  ];
   const columns = [
     ...by.map((column) => columnSql(column, typesOf(table).get(column)!)),
     ...figures,
@@ -228,7 +230,15 @@ async function changesOfValues(
 function addValues(table: IngestTable, old: Rollup, added: readonly string[]): Statement[] {
   const name = quoted(old.name);
   const grown = { ...old, values: [...old.values, ...added] };
-  if (!isWide(grown)) return appendValues(old.name, added);
+  if (!isWide(grown)) {
+    // With very many values, a row has no room for their means over time.
+    const staying = heldValues(old.by, grown.values);
+    const going = heldValues(old.by, old.values).filter((value) => !staying.includes(value));
+    return [
+      ...going.map((value) => dropColumn(old.name, heldColumn(value))),
+      ...appendValues(old.name, added),
+    ];
+  }
   // The arrays of a wide rollup and its view cannot grow in place.
   const columns = ["_id", BUCKET, ...old.by, ...figureColumns(old.values).map(({ name }) => name)]
     .map(quoted);

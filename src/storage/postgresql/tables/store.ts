@@ -2,6 +2,7 @@ import { quoted } from "../../../config/ingest/names.ts";
 import { columnsOf, typesOf } from "../../../config/ingest/table.ts";
 import type { WriteQueue } from "../../database/writes/queue.ts";
 import {
+  type BucketSpan,
   DOCUMENT,
   type IndexProgress,
   type IngestAnswer,
@@ -22,6 +23,7 @@ import { cutAt } from "../reads/messages.ts";
 import { PostgresqlReader } from "../reads/reader.ts";
 import { piecesAlone, rowsOf, type Runner, type Statement } from "../client/statement.ts";
 import { LONGEST_INDEXED } from "./cells.ts";
+import { STORED_ROLLUP } from "./held_columns.ts";
 import { documentsSelect, newestKeys, querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";
 
@@ -75,7 +77,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
     return this.writes.write("maintenance", { op: "removeIngested", table, ids });
   }
 
-  changeRollup(change: RollupChange): Promise<void> {
+  changeRollup(change: RollupChange): Promise<BucketSpan | undefined> {
     return this.writes.write("maintenance", { op: "changeRollup", change });
   }
 
@@ -85,12 +87,8 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   async rollupState(rollup: string): Promise<RollupState> {
-    const [[definition, upTo, since]] = await rowsOf(
-      this,
-      "SELECT definition, up_to, since FROM saguin_rollups WHERE name = $1",
-      rollup,
-    );
-    return stateOf(definition, upTo, since);
+    const [[definition, columns, upTo, since]] = await rowsOf(this, STORED_ROLLUP, rollup);
+    return stateOf(definition, columns, upTo, since);
   }
 
   get unfilled(): boolean {

@@ -7,7 +7,7 @@ import { RESTAMP_ROWS } from "../../database/columns/stamp_columns.ts";
 import type { RollupChange } from "../../contract/ingest.ts";
 import { CONTINUES, IS_DOCUMENT } from "../../database/requests/ingest_messages.ts";
 import { documentOf } from "../../tables/document.ts";
-import { BUCKET, changedColumns, changedFigures, figureCells } from "../../tables/figures.ts";
+import { BUCKET, ChangedRows } from "../../tables/figures.ts";
 import { definitionAfter } from "../../tables/rollup_definition.ts";
 import { GatheringRunner } from "../client/gathering.ts";
 import { type Runner, type Statement, transposed, unnest } from "../client/statement.ts";
@@ -131,7 +131,8 @@ export class TableWrites {
       { name },
     ) => name === rollup)!;
     const table = quoted(rollup);
-    const columns = changedColumns(values, change).map(quoted);
+    const changed = new ChangedRows(values, change);
+    const columns = changed.layout.columns.map(quoted);
     const named = [BUCKET, ...by];
     const keys = rows.map(({ bucket, group }) => [bucket, ...storableGroup(by, group)]);
     const selects = keys.map((key): Statement => {
@@ -150,13 +151,13 @@ export class TableWrites {
     const update = `UPDATE ${table} SET ${
       columns.map((column, i) => `${column} = $${i + 2}`)
     } WHERE _id = $1`;
-    return plan(
+    const { statements } = plan(
       ...rows.map((row, i): Statement => {
-        const [id, ...cells] = stored[i][0] ?? [];
-        const figures = changedFigures(columns, cells, row, change);
-        if (!figures.some(Boolean)) return [`DELETE FROM ${table} WHERE _id = $1`, id ?? null];
-        if (id === undefined) return [insert, ...keys[i], ...figureCells(figures)];
-        return [update, id, ...figureCells(figures)];
+        const [id, ...old] = stored[i][0] ?? [];
+        const cells = changed.cellsOf(row, old);
+        if (cells === undefined) return [`DELETE FROM ${table} WHERE _id = $1`, id ?? null];
+        if (id === undefined) return [insert, ...keys[i], ...cells];
+        return [update, id, ...cells];
       }),
       [
         "UPDATE saguin_rollups SET up_to = $2, since = $3, definition = $4 WHERE name = $1",
@@ -166,6 +167,7 @@ export class TableWrites {
         definitionAfter(definition, change),
       ],
     );
+    return { statements, value: () => changed.estimated };
   }
 }
 

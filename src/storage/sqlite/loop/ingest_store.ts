@@ -5,6 +5,7 @@ import { withLongDocuments } from "../../tables/long_documents.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import {
+  type BucketSpan,
   DOCUMENT,
   type IndexProgress,
   type IngestAnswer,
@@ -84,7 +85,7 @@ export class SqliteIngest implements IngestStore {
     return (background ? await this.#background.read<T>(read) : undefined) ?? this.reads.read(read);
   }
 
-  changeRollup(change: RollupChange): Promise<void> {
+  changeRollup(change: RollupChange): Promise<BucketSpan | undefined> {
     return this.writes.write("rollup", { op: "changeRollup", change });
   }
 

@@ -5,21 +5,17 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
 import { type IngestTable, type Rollup, typesOf } from "../../../config/ingest/table.ts";
-import type { RollupChange, RollupState } from "../../contract/ingest.ts";
-import {
-  BUCKET,
-  changedColumns,
-  changedFigures,
-  figureCells,
-  figureColumns,
-} from "../../tables/figures.ts";
+import type { BucketSpan, RollupChange, RollupState } from "../../contract/ingest.ts";
+import { BUCKET, ChangedRows, figureColumns } from "../../tables/figures.ts";
+import { heldColumn, heldValues } from "../../tables/held.ts";
 import {
   definitionAfter,
   definitionOf,
+  heldAmong,
   redefine,
   stateOf,
 } from "../../tables/rollup_definition.ts";
-import { appendColumns, canAppend } from "./appended_columns.ts";
+import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch, tableSql } from "./index_list.ts";
 import { arraysOf, cached } from "../workers/connection/statements.ts";
@@ -47,6 +43,7 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
   const columns = [
     ...by.map((column) => `${quoted(column)} ${storedType(types.get(column)!)}`),
     ...columnsOfValues(values),
+    ...heldValues(by, values).map(heldSql),
   ];
   run(
     `CREATE TABLE ${quoted(name)}(_id INTEGER PRIMARY KEY, ${BUCKET} INTEGER NOT NULL, ${
@@ -73,6 +70,24 @@ function columnsOfValues(values: readonly string[]): string[] {
   ];
 }
 
+function heldSql(value: string): string {
+  return `${quoted(heldColumn(value))} REAL`;
+}
+
+function columnNames(database: DatabaseSync, table: string): string[] {
+  return cached(database, "SELECT name FROM pragma_table_xinfo(?)").all(table)
+    .map(({ name }) => `${name}`);
+}
+
+/** Returns the columns for the mean over time that a rollup lacks, unless their names are taken. */
+export function missingHeldColumns(database: DatabaseSync, table: string): NewColumns[] {
+  const there = columnNames(database, table);
+  const definitions = heldAmong(storedDefinition(database, table)!, there).missing
+    .filter((value) => !there.some((it) => it.toLowerCase() === heldColumn(value).toLowerCase()))
+    .map(heldSql);
+  return definitions.length === 0 ? [] : [{ table, sql: tableSql(database, table), definitions }];
+}
+
 function changeValues(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
   const { name } = rollup;
   const stored = storedDefinition(database, name);
@@ -89,9 +104,9 @@ function addValues(database: DatabaseSync, table: string, values: readonly strin
   const definitions = columnsOfValues(values)
     .map((column) => column.endsWith('_count" INTEGER') ? `${column} DEFAULT 0` : column);
   const sql = tableSql(database, table);
-  const there = database.prepare("SELECT name FROM pragma_table_xinfo(?)").all(table);
+  const there = columnNames(database, table);
   // Only ALTER TABLE gives a clear error for a name that is taken.
-  const names = there.map(({ name }) => `${quoted(`${name}`).toLowerCase()} `);
+  const names = there.map((name) => `${quoted(name).toLowerCase()} `);
   const isTaken = (column: string) => names.some((name) => column.toLowerCase().startsWith(name));
   if (canAppend(sql, there.length + definitions.length) && !definitions.some(isTaken)) {
     return appendColumns(database, [{ table, sql, definitions }]);
@@ -119,7 +134,12 @@ export function lastIds(database: DatabaseSync, tables: readonly string[]): numb
 
 export function rollupState(database: DatabaseSync, name: string): RollupState {
   const row = cached(database, "SELECT * FROM saguin_rollups WHERE name = ?").get(name)!;
-  return stateOf(row.definition as string, row.up_to as number, row.since as number | null);
+  return stateOf(
+    row.definition as string,
+    columnNames(database, name),
+    row.up_to as number,
+    row.since as number | null,
+  );
 }
 
 /** Changes one rollup. It keeps its statements, since many rollups would overflow the shared cache. */
@@ -128,38 +148,41 @@ export class RollupRows {
 
   constructor(private readonly database: DatabaseSync, private readonly rollup: Rollup) {}
 
-  change(change: RollupChange): void {
+  change(change: RollupChange): BucketSpan | undefined {
     const { database, rollup: { name } } = this;
     const { state } = change;
-    this.#writeRows(change);
+    const estimated = this.#writeRows(change);
     const definition = definitionAfter(storedDefinition(database, name)!, change);
     cached(
       database,
       "UPDATE saguin_rollups SET up_to = ?, since = ?, definition = ? WHERE name = ?",
     )
       .get(state.upTo, state.since ?? null, definition, name);
+    return estimated;
   }
 
-  #writeRows(change: RollupChange): void {
+  #writeRows(change: RollupChange): BucketSpan | undefined {
     const { database, rollup } = this;
-    const changed = changedColumns(rollup.values, change);
-    if (this.#prepared?.key !== `${changed}`) {
-      this.#prepared = statementsOf(database, rollup, changed);
+    const changed = new ChangedRows(rollup.values, change);
+    const { columns } = changed.layout;
+    if (this.#prepared?.key !== `${columns}`) {
+      this.#prepared = statementsOf(database, rollup, columns);
     }
-    const { columns, find, insert, update } = this.#prepared;
+    const { find, insert, update } = this.#prepared;
     for (const row of change.rows) {
       const { bucket, group } = row;
-      const [id, ...cells] = find.get(bucket, ...group) as unknown as number[] | undefined ?? [];
-      const figures = changedFigures(columns, cells, row, change);
-      if (!figures.some(Boolean)) {
+      const [id, ...stored] = find.get(bucket, ...group) as unknown as number[] | undefined ?? [];
+      const cells = changed.cellsOf(row, stored);
+      if (cells === undefined) {
         cached(database, `DELETE FROM ${quoted(rollup.name)} WHERE _id = ?`).run(id ?? null);
-      } else if (id === undefined) insert.get(bucket, ...group, ...figureCells(figures));
-      else update.get(...figureCells(figures), id);
+      } else if (id === undefined) insert.get(bucket, ...group, ...cells);
+      else update.get(...cells, id);
     }
+    return changed.estimated;
   }
 }
 
-function statementsOf(database: DatabaseSync, { name, by }: Rollup, changed: string[]) {
+function statementsOf(database: DatabaseSync, { name, by }: Rollup, changed: readonly string[]) {
   const table = quoted(name);
   const keys = [BUCKET, ...by].map(quoted);
   const columns = changed.map(quoted);
@@ -167,7 +190,6 @@ function statementsOf(database: DatabaseSync, { name, by }: Rollup, changed: str
   const isRow = keys.map((key) => `${key} IS ?`).join(" AND ");
   return {
     key: `${changed}`,
-    columns,
     find: arraysOf(database, `SELECT _id, ${columns} FROM ${table} WHERE ${isRow}`),
     insert: database.prepare(`INSERT INTO ${table}(${all}) VALUES (${all.map(() => "?")})`),
     update: database.prepare(

@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { documentView, quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
-import { sqliteCode } from "../errors/result_codes.ts";
+import { isFailedWrite, SQLITE_FULL, sqliteCode } from "../errors/result_codes.ts";
 import {
   columnsOf,
   indexesOf,
@@ -13,7 +13,8 @@ import { upgradeColumns } from "./column_upgrade.ts";
 import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes, tableSql } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
-import { createRollup } from "./rollup_rows.ts";
+import { createRollup, missingHeldColumns } from "./rollup_rows.ts";
+import { atomically } from "../workers/schema/upgrade.ts";
 import { cached } from "../workers/connection/statements.ts";
 
 /** For a table with more rows, a new index is built in the background after the start. */
@@ -57,6 +58,30 @@ export function createIngestTables(
   } catch (error) {
     if (database.isTransaction) database.prepare("ROLLBACK").run();
     throw error;
+  }
+  addHeldColumns(database, changed);
+}
+
+/** A rollup also works without these columns, so on a full disk they wait for the next start. */
+function addHeldColumns(database: DatabaseSync, tables: readonly IngestTable[]): void {
+  const additions = tables.flatMap(({ rollups = [] }) => rollups)
+    .flatMap(({ name }) => missingHeldColumns(database, name));
+  if (additions.length === 0) return;
+  const { appended = [], altered = [] } = Object.groupBy(
+    additions,
+    ({ sql, definitions }) => canAppend(sql, definitions.length) ? "appended" : "altered",
+  );
+  try {
+    atomically(database, () => {
+      appendColumns(database, appended);
+      for (const { table, definitions } of altered) {
+        for (const each of definitions) {
+          database.prepare(`ALTER TABLE ${quoted(table)} ADD COLUMN ${each}`).run();
+        }
+      }
+    });
+  } catch (error) {
+    if (sqliteCode(error) !== SQLITE_FULL && !isFailedWrite(error)) throw error;
   }
 }
 

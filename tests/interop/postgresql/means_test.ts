@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import {
+  assertLateRowsAreRepaired,
+  assertMeansAreDirectSums,
+  HOURLY,
+  MINUTE,
+  PLUGS,
+  plugsOn,
+  releasedRollup,
+  T0,
+} from "../../ingest/means.ts";
+import { serverOfFile, targetOf } from "./support/server.ts";
+import { openProvider } from "./support/subject.ts";
+
+const server = await serverOfFile();
+
+Deno.test("the mean over time is the direct sum, from rows and from a rollup", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS], acknowledge: "committed" });
+  await assertMeansAreDirectSums(opened.provider, 25);
+});
+
+Deno.test("a late row's bucket gets its mean again, while it has its rows", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS] });
+  await assertLateRowsAreRepaired(opened.provider, async () => {
+    await opened.restart();
+    return opened.provider;
+  });
+});
+
+Deno.test(
+  releasedRollup({ url: server.url }, async (_, sql) => [...await server.sql("saguin", sql)]),
+);
+
+/** Adds an hour whose mean over time is 60, and that of its readings 40. */
+async function heldIn(provider, topic) {
+  const plugs = plugsOn(provider);
+  await plugs.add(topic, [[T0, 120], [T0 + MINUTE, 0], [T0 + 2 * MINUTE, 0]]);
+  await plugs.rollUp();
+  const { rows, isEstimate } = await plugs.ask("hourly", topic, { figures: ["held"] });
+  return [rows[0][1], isEstimate];
+}
+
+Deno.test("a rollup that may not get the column works with estimates, and says why", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS] });
+  await opened.sql("ALTER TABLE hourly DROP COLUMN power_held");
+  await opened.sql("CREATE PUBLICATION copied FOR TABLE hourly");
+  await opened.restart();
+  assert.match(opened.lines.pop(), /cannot get its columns.*table=hourly.*logical replica/);
+  await opened.sql("DROP PUBLICATION copied");
+
+  // The role may do all with the tables, but does not own the rollup.
+  await opened.provider.close();
+  await opened.sql("CREATE ROLE limited LOGIN PASSWORD 'word'");
+  await opened.sql(`GRANT ALL ON SCHEMA ${opened.schema} TO limited`);
+  for (const kind of ["TABLES", "SEQUENCES"]) {
+    await opened.sql(`GRANT ALL ON ALL ${kind} IN SCHEMA ${opened.schema} TO limited`);
+  }
+  const url = server.url.replace(/\/\/.*@/, "//limited:word@");
+  await opened.restart(targetOf(url, opened.schema));
+  const warning = opened.lines.pop();
+  assert.match(warning, /cannot get its columns.*must be owner/);
+  assert.deepEqual(await heldIn(opened.provider, "a"), [40, true]);
+
+  await opened.sql(JSON.parse(/sql=(".*")/.exec(warning)[1]));
+  await opened.restart();
+  assert.deepEqual([await heldIn(opened.provider, "b"), opened.lines], [[60, false], []]);
+});
+
+Deno.test("a rollup that grows beyond 90 values, and then wide, gives estimates", async () => {
+  const withValues = (length) => {
+    const values = Array.from({ length }, (_, i) => i === 0 ? "power" : `v${i}`);
+    const columns = new Map(values.map((name) => [name, "REAL"]));
+    return { ingest: [{ ...PLUGS, columns, rollups: [{ ...HOURLY, values }] }] };
+  };
+  await using opened = await openProvider(server, withValues(89));
+  for (const [length, held] of [[90, [60, false]], [91, [40, true]], [120, [40, true]]]) {
+    await opened.restart(withValues(length));
+    assert.deepEqual(await heldIn(opened.provider, `of/${length}`), held);
+  }
+  assert.deepEqual(opened.lines, []);
+});
