@@ -58,7 +58,7 @@ export interface QueryAnswer {
   readonly rows: readonly Cells[];
   readonly notes?: readonly string[];
   readonly notes_on?: Partial<
-    Record<"increase" | "guesses" | "retention" | "untimed", readonly string[]>
+    Record<"increase" | "guesses" | "retention" | "untimed" | "estimate", readonly string[]>
   >;
 }
 

@@ -1,11 +1,15 @@
 // Asks about single buckets of a table's plot, where their own figures leave a doubt.
-import type { QueryAnswer } from "../open_table.ts";
+import { type Cells, type QueryAnswer, timeOf } from "../open_table.ts";
 import { askInTime, type Query, RouteError, withQuery } from "../state.ts";
 import { doubtfulBars, gapUnit } from "./carried_use.ts";
+import type { HeldReading } from "./mean_over_time.ts";
 import { doubtfulPeaks } from "./outliers.ts";
-import { HOUR_MS, startOf } from "./plot.ts";
+import { DAY_MS, HOUR_MS, startOf } from "./plot.ts";
 import type { SeriesPlan } from "./series_plan.ts";
 import type { Trace, TracePoint } from "./traces.ts";
+
+/** The value before a plot is sought this far back. */
+const LOOK_BACK_MS = 31 * DAY_MS;
 
 export class BucketChecks {
   /** The answers are kept, so that an update does not ask again. */
@@ -55,16 +59,43 @@ export class BucketChecks {
     return { ...trace, points };
   }
 
+  /**
+   * Returns each line's last reading before the plot, which begins at about `from`.
+   * @param hasRows false if only a rollup can still have it
+   */
+  async readingsBefore(
+    from: number,
+    hasRows: boolean,
+    nameOf: (row: Cells) => string,
+  ): Promise<Map<string, HeldReading>> {
+    const { plan: { route, ms }, query, field } = this;
+    const span = { from: Math.floor((from - LOOK_BACK_MS) / DAY_MS) * DAY_MS, to: query.from };
+    const answer = await (hasRows
+      ? this.#ask(
+        { ...span, every: undefined, figures: undefined },
+        route.replace(/series$/, "last"),
+      )
+      : this.#ask({ ...span, ...ms < HOUR_MS && { every: "1h" }, figures: "last,last_at" }));
+    return new Map(
+      answer?.rows.flatMap((row) => {
+        const last = row[hasRows ? field : `${field}_last`];
+        const at = hasRows ? timeOf(row) : Number(row[`${field}_last_at`]);
+        return typeof last === "number" ? [[nameOf(row), { at, last }]] : [];
+      }),
+    );
+  }
+
   #pointsOf(trace: Trace, answer: QueryAnswer | undefined): readonly TracePoint[] {
     return (answer && this.tracesIn(answer).find(({ name }) => name === trace.name))?.points ?? [];
   }
 
-  async #ask(query: Query): Promise<QueryAnswer | undefined> {
-    const route = withQuery(this.plan.route, { ...this.query, ...query });
+  async #ask(query: Query, path = this.plan.route): Promise<QueryAnswer | undefined> {
+    const route = withQuery(path, { ...this.query, ...query });
     if (this.#answers.has(route)) return this.#answers.get(route);
     const answer = await askInTime<QueryAnswer>(route).catch((error) => {
       if (!(error instanceof RouteError)) throw error;
-      // Without an answer a peak stays on the scale and a bar unmarked, and no value is missing.
+      // Without an answer a peak stays on the scale, a bar unmarked, and a mean begins at the
+      // first reading. No value is missing.
       return undefined;
     });
     this.#answers.set(route, answer);

@@ -5,7 +5,7 @@ import { decimalsOf, exact, fullTime, inLegend } from "../figures.ts";
 import { outlierNote } from "./outlier_note.ts";
 import { extentOf, FEWEST_POINTS, scaleOf } from "./outliers.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
-import { followsGaps, type TracePoint } from "./traces.ts";
+import { bucketPoint, followsGaps, meanOf, type Trace, type TracePoint } from "./traces.ts";
 
 /** Returns whether the device was silent before each point. */
 function silences(points: readonly TracePoint[]): boolean[] {
@@ -14,6 +14,29 @@ function silences(points: readonly TracePoint[]): boolean[] {
     ? Infinity
     : Math.max(60_000, longestUsualPause(pauses));
   return [false, ...pauses.map((ms) => ms > longest)];
+}
+
+const MEAN_LABELS = { exact: "mean", estimate: "mean (estimate)", readings: "mean of readings" };
+
+/** Several lines count by their times if all have a mean over time, and else by their readings. */
+function legendMean(traces: readonly Trace[]): number {
+  const isOverTime = meanOf(traces) !== "readings";
+  const parts = traces.flatMap(({ points, totals }) => {
+    if (isOverTime) return { mean: totals!.avg!, weight: totals!.ms! };
+    // Thinned points have every peak, but not the count and the mean.
+    if (totals?.avg !== undefined && !totals.ms) return { mean: totals.avg, weight: totals.count };
+    return points.map(({ sum, count }) => ({ mean: sum / count, weight: count }));
+  });
+  const all = parts.reduce((sum, { weight }) => sum + weight, 0);
+  return parts.reduce((sum, { mean, weight }) => sum + mean * weight, 0) / all;
+}
+
+/** A bucket's mean is not the value that holds after it, so that gets a point of its own. */
+function withHeldValue(point: TracePoint, bucketMs = 0): TracePoint[] {
+  const { at, isHeldOn, last, value } = point;
+  return isHeldOn && last !== value
+    ? [point, { ...bucketPoint(at + bucketMs, [last]), count: 0 }]
+    : [point];
 }
 
 export function linesPicture(
@@ -25,12 +48,22 @@ export function linesPicture(
     lines.map(({ trace, data }) => ({ ...trace, showsAll: showsAll || data.isThinned })),
   );
   const marks = lines.flatMap((line, n) => outliers[n].map((outlier) => ({ ...outlier, line })));
-  const kept = lines.map(({ trace }) =>
-    trace.points.flatMap((each) => marks.find(({ point }) => point === each)?.rest ?? each)
+  const markOf = (each: TracePoint) => marks.find(({ point }) => point === each);
+  const plausible = lines.map(({ trace: { points } }) =>
+    points.flatMap((each, i) => {
+      // An outlier that ends its bucket has gone into the next one's mean.
+      const isSpoilt = i > 0 && markOf(points[i - 1])?.value === points[i - 1].last;
+      return markOf(each)?.rest ?? (isSpoilt ? { ...each, value: each.sum / each.count } : each);
+    })
   );
-  const gaps = kept.map((points, n) => {
+  const kept = plausible.map((points, n) =>
+    points.flatMap((point) => withHeldValue(point, lines[n].data.bucketMs))
+  );
+  const gaps = plausible.map((points, n) => {
     const told = followsGaps(points, lines[n].trace.gaps, lines[n].data.bucketMs);
-    return silences(points).map((isSilent, i) => isSilent || told[i]);
+    const follows = silences(points).map((isSilent, i) => isSilent || told[i]);
+    let next = 0;
+    return kept[n].map(({ count }) => count > 0 && follows[next++]);
   });
   const gapTimes = kept.flatMap((points, n) =>
     points.flatMap(({ at }, i) => gaps[n][i] ? at - 1 : [])
@@ -49,6 +82,8 @@ export function linesPicture(
     (_, i) => lines.findIndex(({ colour }) => colour === i),
   );
   const drawn = places.map((n) => n < 0 ? undefined : valuesOf(n, "value"));
+  // A mean may lie beyond the readings, if it has a value from before the range.
+  const means = kept.flatMap(([first]) => first ? { min: first.value, max: first.value } : []);
   const curve: Curve = {
     ...span,
     times,
@@ -56,7 +91,7 @@ export function linesPicture(
     bands: places.map((n) =>
       lines[n]?.data.bucketMs ? [valuesOf(n, "min"), valuesOf(n, "max")] : undefined
     ),
-    extent: times.length > 0 ? extent : undefined,
+    extent: times.length > 0 ? extentOf([extent, ...means]) : undefined,
     paint({ x, y, box, dot, pointer }) {
       for (const { line, point, isHigh } of marks) {
         pointer(`line-${line.colour}`, x(point.at), isHigh);
@@ -74,20 +109,17 @@ export function linesPicture(
   };
   const all = lines.flatMap(({ trace }) => trace.points);
   const decimals = decimalsOf(all.flatMap(({ min, max, last }) => [min, max, last]));
-  // Thinned points have every peak, but not the count and the mean.
-  const parts = lines.flatMap((
-    { trace: { points, totals } },
-  ): readonly Pick<TracePoint, "count" | "value">[] =>
-    totals?.avg === undefined ? points : [{ count: totals.count, value: totals.avg }]
+  const traces = lines.map(({ trace }) => trace);
+  const counts = traces.flatMap(({ points, totals }): readonly { count: number }[] =>
+    totals?.avg === undefined ? points : [totals]
   );
-  const totals = { count: parts.reduce((sum, { count }) => sum + count, 0), ...extentOf(all) };
-  const mean = parts.reduce((sum, { value, count }) => sum + value * count, 0) / totals.count;
+  const totals = { count: counts.reduce((sum, { count }) => sum + count, 0), ...extentOf(all) };
   const pointTimes = [...new Set(kept.flat().map(({ at }) => at))];
   return {
     curve,
     figures: all.length === 0 ? [] : [
       ["min", inLegend(totals.min)],
-      ["mean", inLegend(mean, decimals)],
+      [MEAN_LABELS[meanOf(traces)], inLegend(legendMean(traces), decimals)],
       ["max", inLegend(totals.max)],
       ["values", exact(totals.count)],
     ],

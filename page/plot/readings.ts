@@ -10,6 +10,7 @@ import { StateRuns } from "../../src/operations/topics/state_runs.ts";
 import { isStateValue, numberOf, type PayloadValue } from "../../src/operations/topics/values.ts";
 import { state } from "../state.ts";
 import { gapUnit } from "./carried_use.ts";
+import { withMeanOverTime } from "./mean_over_time.ts";
 import type { TimeSpan } from "./picture.ts";
 import {
   figureOf,
@@ -111,6 +112,12 @@ function silencesOf({ readings, silences }: DeviceReadings, range: PlotRange) {
   return silencesIn(runs.runs(), range);
 }
 
+/** Thinned readings lack their times, and the values of a list share one. */
+function hasOwnTimes({ readings, totals }: DeviceReadings): boolean {
+  const shared = readings.filter(([at], i) => at === readings[i - 1]?.[0]).length;
+  return totals?.count === readings.length && shared < readings.length / 2;
+}
+
 export function dataOf(source: PlotSource, range: PlotRange, devices: readonly DeviceReadings[]) {
   const all = devices.flatMap(({ readings }) => readings);
   const points = devices.map(pointsOf);
@@ -122,7 +129,7 @@ export function dataOf(source: PlotSource, range: PlotRange, devices: readonly D
   const first = Math.min(state.me.now_ms, ...points.flatMap((own) => own[0]?.at ?? []));
   const per = hasBars(kind) ? periodFor(timesOf(range)[1] - first, range.per) : undefined;
   const guesses = new Set<CounterGuess>();
-  const traces = devices.map(({ name, readings, lastTimes, totals }, i) => ({
+  const plain = devices.map(({ name, readings, lastTimes, totals }, i): Trace => ({
     name,
     lastTimes,
     totals,
@@ -131,7 +138,12 @@ export function dataOf(source: PlotSource, range: PlotRange, devices: readonly D
       ? withoutRepeats(readings.map(([at, value]) => [at, `${value}`]))
       : [],
     silences: kind === "state" ? silencesOf(devices[i], range) : undefined,
-  })).filter(({ points, changes }) => points.length + changes.length > 0)
+  }));
+  const span = { from: first, to: Math.min(timesOf(range)[1], state.me.now_ms) };
+  const isOverTime = kind === "measurement" && devices.every(hasOwnTimes);
+  const traces = plain.map((trace) => isOverTime ? withMeanOverTime(trace, span) : trace).filter((
+    { points, changes },
+  ) => points.length + changes.length > 0)
     .sort((a, b) => a.name.localeCompare(b.name));
   const names = traces.map(({ name }) => name);
   const notes = noteOnGuesses(guesses).map(withMenuHint);

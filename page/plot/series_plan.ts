@@ -155,7 +155,7 @@ export function linesPlan(
   return {
     id: `lines ${every} ${rollup?.table} ${times.time_zone}`,
     route: `${table.route}/series`,
-    query: { ...times, every, figures: "count,sum,min,max,last,avg" },
+    query: { ...times, every, figures: "count,sum,min,max,last,held,first_at,last_at" },
     by: rollup?.by ?? ["_topic", ...table.items],
     ms,
     hasRollup: serving.length > 0,

@@ -19,6 +19,7 @@ import {
 } from "../open_table.ts";
 import { askInTime, type Query, state, withQuery } from "../state.ts";
 import { BucketChecks } from "./bucket_checks.ts";
+import { lacksStart, withMeanOverTime } from "./mean_over_time.ts";
 import {
   DAY_MS,
   figureOf,
@@ -46,6 +47,7 @@ import {
   type AbsentDevice,
   guessKind,
   knownKind,
+  meanOf,
   NO_STATE,
   type SourceData,
   type Trace,
@@ -136,6 +138,7 @@ function firstTimeOf(rows: readonly Cells[]): number {
 class ColumnReader {
   readonly #began = state.me.now_ms;
   readonly #stopwatch = performance.now();
+  readonly #from: number;
   #checks: BucketChecks | undefined;
   #states: TableStates | undefined;
   #gaps: ValueGaps | undefined;
@@ -146,7 +149,9 @@ class ColumnReader {
     private readonly table: SelectedTable,
     private readonly devices: Devices,
     private readonly isText: boolean,
-  ) {}
+  ) {
+    [this.#from] = timesOf(range);
+  }
 
   async read(): Promise<TableData> {
     const { source, table, range } = this;
@@ -224,7 +229,8 @@ class ColumnReader {
     const guesses = answer.notes_on?.guesses?.length
       ? answer.notes_on.guesses
       : newest.notes_on?.guesses;
-    const notes_on = { ...answer.notes_on, guesses };
+    const estimate = answer.notes_on?.estimate ?? newest.notes_on?.estimate;
+    const notes_on = { ...answer.notes_on, guesses, estimate };
     return this.#dataOf({ ...done, answer: { ...answer, rows, notes_on } }, now, first);
   }
 
@@ -238,14 +244,23 @@ class ColumnReader {
   #traces({ kind, plan: { by, ms, per = "day" }, answer }: Answered): Trace[] {
     const { source: { field }, table: { selection, bySender }, devices: { known } } = this;
     const rows = answer.rows.filter((row) => !isBirth(row, selection));
-    const shown = kind === "counter" ? figureOf(this.source) : kind === "sum" ? "sum" : "avg";
+    const shown = kind === "counter" ? figureOf(this.source) : kind === "sum" ? "sum" : "held";
+    const isOfReadings = kind === "measurement" && this.#mixesDevices(by);
     const pointOf = (row: Cells) => {
       const [count, sum, min, max, last, value] = ["count", "sum", "min", "max", "last", shown]
         .map((figure) => row[`${field}_${figure}`] as number);
       const start = timeOf(row);
       const at = ms < DAY_MS ? start : nearestStart(per, start);
       const first = row[`${field}_first`] as number | undefined;
-      return { at, start, count, sum, min, max, first, last, value };
+      const point = { at, start, count, sum, min, max, first, last, value };
+      if (kind !== "measurement") return point;
+      const [firstAt, lastAt] = [row[`${field}_first_at`], row[`${field}_last_at`]] as number[];
+      return {
+        ...point,
+        firstAt,
+        lastAt,
+        value: isOfReadings ? sum / count : value ?? sum / count,
+      };
     };
     return [...Map.groupBy(rows, namer(by, known))].map(([name, own]) => ({
       name,
@@ -262,6 +277,31 @@ class ColumnReader {
       },
       birthTopic: bySender ? sparkplugSender(String(own[0]._topic))?.topicOf("BIRTH") : undefined,
     })).filter(({ points, changes }) => points.length + changes.length > 0);
+  }
+
+  /** The readings of several devices in one line have no mean over time. */
+  #mixesDevices(by: readonly string[]): boolean {
+    const { known } = this.devices;
+    return new Set(known.map(namer(by, known))).size < known.length;
+  }
+
+  async #withMeans({ plan, answer }: Answered, traces: Trace[], now: number): Promise<Trace[]> {
+    const { ms: bucketMs, query, by, hasRollup } = plan;
+    if (this.#mixesDevices(by)) return traces;
+    const from = typeof query.from === "number"
+      ? query.from
+      : Math.min(this.#from, firstTimeOf(answer.rows));
+    const span = { from, to: Math.min(now, Number(this.range.to ?? Infinity)) };
+    const hasRows = from > cutoffOf(this.table);
+    const looksBack = Number.isFinite(from) && (hasRows || hasRollup) &&
+      traces.some((trace) => lacksStart(trace, span, bucketMs));
+    const before = looksBack
+      ? await this.#checks!.readingsBefore(from, hasRows, namer(by, this.devices.known))
+      : undefined;
+    const isEstimate = answer.notes_on?.estimate !== undefined;
+    return traces.map((trace) =>
+      withMeanOverTime(trace, span, { bucketMs, before: before?.get(trace.name), isEstimate })
+    );
   }
 
   #absent({ by }: SeriesPlan, traces: readonly Trace[]): AbsentDevice[] {
@@ -286,7 +326,7 @@ class ColumnReader {
       field,
       (answer) => this.#traces({ ...done, answer }),
     );
-    const traces: Trace[] = [];
+    let traces: Trace[] = [];
     for (const trace of this.#traces(done)) {
       if (kind === "measurement") traces.push(await checks.withPeaks(trace));
       else traces.push(kind === "counter" ? await checks.withGaps(trace) : trace);
@@ -295,6 +335,7 @@ class ColumnReader {
       this.#gaps ??= new ValueGaps(table, this.range);
       traces[0] = await this.#gaps.addedTo(traces[0], askedAt);
     }
+    if (kind === "measurement") traces = await this.#withMeans(done, traces, askedAt);
     const absent = this.#absent(plan, traces);
     // Other devices must not take the place of a chosen one that is silent.
     const named = [...traces, ...this.source.line && kind !== "state" ? absent : []];
@@ -303,8 +344,8 @@ class ColumnReader {
       : named.map(({ name }) => name).slice(0, MOST_IN_LEGEND);
     const rollup = table.rollups.find(({ table }) => table === answer.source);
     const cutoff = Math.min(cutoffOf(table), cutoffOf(rollup ?? table));
-    const { increase = [], guesses = [], retention = [] } = answer.notes_on ?? {};
-    const harmless = [...increase, ...this.#isComplete(done, cutoff) ? retention : []];
+    const { increase = [], guesses = [], retention = [], estimate = [] } = answer.notes_on ?? {};
+    const harmless = [...increase, ...estimate, ...this.#isComplete(done, cutoff) ? retention : []];
     const notes = noteTexts(answer).filter((note) => ![...harmless, ...guesses].includes(note));
     notes.push(...guesses.map(withMenuHint));
     if (this.#states && this.#states.mostRuns >= MOST_CHANGES) {
@@ -328,7 +369,11 @@ class ColumnReader {
       isSingle: table.single !== undefined,
       empty: `The table has no ${table.single ? field : `value of ${field}`} in this range.`,
       about: {
-        measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${zone}${origin}.`,
+        measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${zone}${origin}.` + {
+          exact: "",
+          estimate: " Some means over time are an estimate.",
+          readings: " A line of several devices has the mean of readings.",
+        }[meanOf(traces)],
         counter: [`Each bar is the use of one ${plan.per}${zone}${kept && origin}.`, ...increase]
           .join(" "),
         sum: `Each bar is the sum of one ${plan.per}${zone}${origin}.`,

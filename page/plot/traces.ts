@@ -23,6 +23,11 @@ export interface TracePoint {
   readonly sum: number;
   /** The bucket's true start, which is not `at` for a day of another time zone. */
   readonly start?: number;
+  /** The times of the first and the last reading in a measurement's bucket. */
+  readonly firstAt?: number;
+  readonly lastAt?: number;
+  /** True if the next bucket has no reading, and `last` holds in it. */
+  readonly isHeldOn?: boolean;
   /** The figures of all readings but the one that stands out, if the rows were asked for them. */
   readonly others?: TracePoint;
   /** True for a counter's bar if the hour or day before it is known to have no readings. */
@@ -45,8 +50,11 @@ export interface Trace {
   readonly gaps?: readonly TimeSpan[];
   /** The times of the newest readings, unless the values are a table's column. */
   readonly lastTimes?: readonly number[];
-  /** The figures of all readings, if the points do not show them. */
-  readonly totals?: { count: number; avg?: number };
+  /**
+   * The figures of all readings, if the points do not show them. With `ms`, `avg` is the mean over
+   * so much time, and otherwise that of the readings.
+   */
+  readonly totals?: { count: number; avg?: number; ms?: number; isEstimate?: boolean };
   /** The conditions that select the device's rows, if the values are a table's column. */
   readonly rows?: Query;
   /** The topic on which a Sparkplug sender has further rows. */
@@ -95,6 +103,12 @@ export interface SourceData {
   /** These say what is missing. */
   readonly notes: readonly string[];
   readonly restMs: number;
+}
+
+/** Says whether these traces have a mean over time, an estimate of it, or only that of readings. */
+export function meanOf(traces: readonly Trace[]): "exact" | "estimate" | "readings" {
+  if (traces.some(({ totals }) => totals?.ms === undefined)) return "readings";
+  return traces.some(({ totals }) => totals!.isEstimate) ? "estimate" : "exact";
 }
 
 /** Adds to the note on a counter's guesses where the page declares its kind. */

@@ -1,0 +1,73 @@
+/** The mean over time in a plot, in Chromium. */
+import assert from "node:assert/strict";
+import { ShortStart } from "../operations/short_start.ts";
+import { openDatabase } from "../support/database.ts";
+import { until } from "../support/wait.ts";
+import { Browser } from "./browser.ts";
+
+const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
+
+Deno.test("a measurement's plot shows the mean over time", async (t) => {
+  await using start = await ShortStart.open(
+    "",
+    `ingest:
+  routes:
+    - {filter: plugs/+, table: plugs, retention_period: 30d, columns: {power: REAL},
+       rollups: [{table: plugs_hourly, every: 1h, by: [_topic], values: [power]}]}
+    - {filter: mixed/+, table: mixed, retention_period: 30d, columns: {power: REAL},
+       rollups: [{table: mixed_hourly, every: 1h, by: [], values: [power]}]}`,
+  );
+  const today = Math.floor(Date.now() / DAY) * DAY;
+  const [recent, old] = [today - 3 * DAY, today - 100 * DAY];
+  using database = openDatabase(start.broker.database);
+  const insert = (topic: string, at: number, power: number) =>
+    database.prepare(
+      `INSERT INTO ${topic.split("/")[0]} (_topic, _received_at, doc) VALUES (?, ?, ?)`,
+    ).run(topic, at, JSON.stringify({ power }));
+  // A running broker might delete the old rows before its rollups have them.
+  await start.broker.stop();
+  database.exec("BEGIN IMMEDIATE");
+  // A cycle takes 1,200 Wh, which is 50 W over its day. The mean of its readings is 437.5 W.
+  for (const topic of ["plugs/washer", "mixed/a", "mixed/b"]) {
+    for (const day of [old, recent]) {
+      insert(topic, day - 2 * DAY, 0);
+      insert(topic, day + 12 * HOUR, 2_000);
+      for (let i = 0; i < 30; i++) {
+        insert(topic, day + 12 * HOUR + (30 + i) * MINUTE, 390 + i % 2 * 20);
+      }
+      insert(topic, day + 13 * HOUR, 0);
+    }
+  }
+  database.exec("COMMIT");
+  await start.restart();
+  const behind = database.prepare("SELECT 1 FROM saguin_rollups WHERE up_to = 0");
+  await until("the rollups", () => behind.get() === undefined);
+  database.exec(`DELETE FROM plugs WHERE _received_at < ${today - 30 * DAY}`);
+  await using browser = Browser.start();
+  await browser.open({ url: start.link, timeZone: "UTC" });
+  const show = (table: string, from: number, to: number) =>
+    browser.evaluate(`location.hash = "tables?table=${table}&field=power&from=${from}&to=${to}"`);
+
+  await t.step("from the value before the range to its end", async () => {
+    await show("plugs", recent, recent + DAY);
+    await browser.until("#plot .figures", "mean 50max 2,000values 32$");
+  });
+
+  await t.step("also when only the rollup has that value, and in the export", async () => {
+    await show("plugs", old, old + 2 * DAY);
+    await browser.until("#plot .figures", "mean 25max 2,000values 32$");
+    const file = await browser.download("button:text-is('Export as CSV')");
+    assert.match(file, /12:00:00,1200,390,2000\r/);
+  });
+
+  await t.step("buckets of an earlier release give an estimate", async () => {
+    database.exec("UPDATE plugs_hourly SET power_held = NULL");
+    await show("plugs", old, old + 3 * DAY);
+    await browser.until("#plot", "mean \\(estimate\\) \\d[^]*are an estimate");
+  });
+
+  await t.step("a line of several devices has the mean of readings", async () => {
+    await show("mixed", old, old + DAY);
+    await browser.until("#plot .figures", "mean of readings 437.5max");
+  });
+});

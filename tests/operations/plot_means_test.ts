@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { withMeanOverTime } from "../../page/plot/mean_over_time.ts";
+import { DAY, directMean, HOUR, MINUTE, PLUGS, plugsOn, T0 } from "../ingest/means.ts";
+import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
+
+const END = T0 + 14 * DAY;
+
+const steps = (from, to, step, valueOf) =>
+  Array.from({ length: Math.ceil((to - from) / step) }, (_, i) => [from + i * step, valueOf(i)]);
+
+/** It reports seldom while it heats, often while its drum turns, and not at all when it is done. */
+const cycle = (at, standby) => [
+  ...steps(at, at + 30 * MINUTE, 5 * MINUTE, (i) => 2_000 + i),
+  ...steps(at + 30 * MINUTE, at + 2 * HOUR, 20_000, (i) => 40 + i % 7 * 20),
+  [at + 2 * HOUR, standby],
+];
+const cycles = (days, standby) =>
+  days.flatMap((day) => cycle(T0 + day * DAY + 417 * MINUTE, standby));
+
+const HEALTHY = {
+  washer: cycles([-1, 0, 1, 1.3, 2, 4, 5, 7, 8, 8.6, 10, 12, 13], 0),
+  dishwasher: cycles([-4, 5, 9.5], 0.8),
+  // It reports only when it starts or stops, and runs for up to five hours.
+  pump: steps(T0 - HOUR, END - 5 * HOUR, 11 * HOUR, (i) => (1 + i % 5) * HOUR)
+    .flatMap(([at, ms]) => [[at, 750], [at + ms, 0]]),
+};
+
+Deno.test("a plot's mean over time", async (t) => {
+  await using house = await openProvider({ ingest: [PLUGS] });
+  const plugs = plugsOn(house.provider, END);
+  async function* plotted(name, history) {
+    await plugs.add(name, history);
+    await plugs.rollUp();
+    const [at, last] = history.findLast(([at]) => at < T0);
+    const figures = ["count", "min", "max", "last", "held", "first_at", "last_at"];
+    for (
+      const [source, every, bucketMs] of [["plugs", "15m", HOUR / 4], ["hourly", "1h", HOUR], [
+        "hourly",
+        "1d",
+        DAY,
+      ]]
+    ) {
+      const { rows } = await plugs.ask(source, name, { every, figures, from: T0 });
+      const points = rows.map(([at, count, min, max, last, value, firstAt, lastAt]) => (
+        { at, start: at, count, min, max, last, value, firstAt, lastAt }
+      ));
+      const options = { bucketMs, before: { at, last } };
+      yield { bucketMs, ...withMeanOverTime({ points }, { from: T0, to: END }, options) };
+    }
+  }
+  const assertNear = (found, right, share) =>
+    assert.ok(Math.abs(found - right) <= share * right, `${found} for ${right}`);
+
+  for (const [name, history] of Object.entries(HEALTHY)) {
+    await t.step(`is right for a ${name}, in the legend and in the line`, async () => {
+      for await (const { totals, points, bucketMs } of plotted(name, history)) {
+        assertNear(totals.avg, directMean(history, T0, END), 0.001);
+        for (const { at, value } of bucketMs < HOUR ? [] : points) {
+          assertNear(value, directMean(history, at, at + bucketMs), 0.001);
+        }
+      }
+    });
+  }
+
+  for (const [name, backAt] of [["for good", END], ["for three days", T0 + 11 * DAY]]) {
+    await t.step(`leaves out a plug that died at its peak ${name}`, async () => {
+      const diedAt = T0 + 8 * DAY + 430 * MINUTE;
+      const history = [
+        ...HEALTHY.washer.filter(([at]) => at <= diedAt),
+        ...backAt < END ? [[backAt, 0], ...HEALTHY.washer.filter(([at]) => at > backAt)] : [],
+      ];
+      const alive = [[T0, diedAt], [backAt, END]].filter(([from, to]) => from < to);
+      const area = alive.reduce(
+        (sum, [from, to]) => sum + directMean(history, from, to) * (to - from),
+        0,
+      );
+      for await (const { totals } of plotted(name, history)) {
+        assertNear(totals.avg, area / (END - T0 - (backAt - diedAt)), 0.15);
+      }
+    });
+  }
+});
