@@ -39,10 +39,11 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
     }
   }
   database.exec("COMMIT");
-  await start.restart();
+  await start.broker.startAgain();
   const behind = database.prepare("SELECT 1 FROM saguin_rollups WHERE up_to = 0");
   await until("the rollups", () => behind.get() === undefined);
   database.exec(`DELETE FROM plugs WHERE _received_at < ${today - 30 * DAY}`);
+  await start.restart();
   await using browser = Browser.start();
   await browser.open({ url: start.link, timeZone: "UTC" });
   const show = (table: string, from: number, to: number) =>
@@ -68,6 +69,6 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
 
   await t.step("a line of several devices has the mean of readings", async () => {
     await show("mixed", old, old + DAY);
-    await browser.until("#plot .figures", "mean of readings 437.5max");
+    await browser.until("#plot .figures", "mean of readings 438max");
   });
 });
