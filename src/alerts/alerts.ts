@@ -13,7 +13,7 @@ import { errorText } from "../platform/log/log.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
-import { ALERTS } from "../topics/filter.ts";
+import { ALERTS, matches } from "../topics/filter.ts";
 import { deviceBytes, type DeviceNote, stateOf, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
 import { AlertHistory } from "./history.ts";
@@ -21,6 +21,7 @@ import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
 import { LinkOutages } from "./link_outages.ts";
 import { LossNotes } from "./loss_notes.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
+import type { MutedAlert } from "./mutes.ts";
 import type { DeviceName } from "./readings.ts";
 import { removeResolved, removeTest, retainAgain, retainedFiring } from "./retained.ts";
 import { CHECKPOINT_MS, RunningTime } from "./running_time.ts";
@@ -28,7 +29,7 @@ import { Senders } from "./senders.ts";
 import { ALERTS_HOLDER } from "./table_rule.ts";
 import { TableRules } from "./table_rules.ts";
 import { TEST_LASTS_MS, testAlert } from "./test_alert.ts";
-import { type MutedAlert, RuleWatch, type WatchDependencies } from "./watch.ts";
+import { RuleWatch, type WatchDependencies } from "./watch.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
 
 const TICK_MS = 1_000;
@@ -351,6 +352,18 @@ export class Alerts {
   /** An alert from before a restart has only its naming text, until its problem is found again. */
   #unnamedProblem(topic: string): string {
     return this.#unnamed.get(topic) ?? `the problem ${topic}`;
+  }
+
+  /** Deletes the history of these devices' topics, also in tables that no longer have a route. */
+  async forgetTopics(filter: string): Promise<void> {
+    this.history.forget(({ table, topic }) => table !== undefined && matches(filter, topic));
+    await this.journal.stored();
+  }
+
+  /** Deletes the history of a table that was dropped. */
+  async forgetTable(name: string): Promise<void> {
+    this.history.forget(({ table }) => table === name);
+    await this.journal.stored();
   }
 
   /**

@@ -1,10 +1,20 @@
 import { columnsOf } from "../config/ingest/table.ts";
-import type { AlertRule } from "../config/resolve/alerts.ts";
+import { type AlertRule, ruleColumn } from "../config/resolve/alerts.ts";
 import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import { matches } from "../topics/filter.ts";
 import { topicLevel } from "../topics/level.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import { storedDevices } from "./stored_rows.ts";
+
+/** Returns a rule that finds the devices of a table as a rule did that is no longer in force. */
+export function formerRule(store: IngestStore, name: string, by: string | undefined): AlertRule {
+  const table = store.tables.find((each) => each.name === name)!;
+  return {
+    table: name,
+    by: by === undefined ? undefined : ruleColumn(table, by) ?? { name: by },
+    time: { name: "_received_at" },
+  } as AlertRule;
+}
 
 /**
  * Returns the function that tells, after a deletion, which devices it has meant. A choice by topic,

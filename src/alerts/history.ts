@@ -2,7 +2,9 @@ import type { Provider } from "../storage/contract.ts";
 import type { NoteOf } from "../storage/notes/kind.ts";
 import { NoteStore } from "../storage/notes/store.ts";
 import { ENDED_ALERT } from "../storage/notes/table_kinds.ts";
+import type { WatchedDevice } from "./device.ts";
 import type { AlertJournal } from "./journal.ts";
+import type { RunningTime } from "./running_time.ts";
 
 /** The last two bounds keep a storm and a flapping alert from evicting what else has happened. */
 const MOST = { inAll: 1_000, ofRule: 200, ofAlert: 20 };
@@ -11,6 +13,24 @@ const OF_ENDED = "ended/";
 
 /** Its times are Unix milliseconds. */
 export type EndedAlert = Readonly<Omit<NoteOf<typeof ENDED_ALERT>, "number">>;
+
+/**
+ * Returns the times of an alert that ends now.
+ * @param isByReading true if a reading has ended it, which may be from a gateway's backlog
+ */
+export function timesOf(
+  device: WatchedDevice,
+  time: RunningTime,
+  isByReading: boolean,
+  keepFiringForMs = 0,
+): Pick<EndedAlert, "since" | "until"> {
+  const wall = time.wall();
+  const hasClockFallen = device.since > wall;
+  const since = hasClockFallen ? wall - (time.running() - device.beganAt) : device.since;
+  const origin = isByReading ? device.changedAtOrigin : undefined;
+  const until = Math.min(wall, (origin ?? Infinity) + keepFiringForMs);
+  return { since: Math.round(since), until: Math.round(Math.max(since, until)) };
+}
 
 interface HistoryEntry {
   readonly key: string;

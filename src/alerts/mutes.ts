@@ -1,6 +1,21 @@
 import type { AlertMute, WatchedDevice } from "./device.ts";
 import type { RunningTime } from "./running_time.ts";
 
+/** What a muted alert has besides its last message. */
+export interface MutedAlert {
+  readonly muted_until: string;
+  /** Whether the condition holds by the readings, and the sentence that says so. */
+  readonly holds: boolean;
+  readonly text_now: string;
+  /** When it last began to fire by the readings. Undefined if it has ended by them. */
+  readonly since_now: string | undefined;
+}
+
+/** Returns the last sentence of the message that tells of the alerts that outlast their mute. */
+export function endingOf(firing: number): string {
+  return `The mute has ended${firing > 1 ? `, and ${firing} alerts still fire` : ""}`;
+}
+
 /** Knows which alerts of a rule are muted, and when each mute is over. It publishes nothing. */
 export class Mutes {
   readonly devices = new Set<WatchedDevice>();
@@ -26,14 +41,23 @@ export class Mutes {
   }
 
   end(device: WatchedDevice): void {
-    if (this.devices.delete(device)) device.mute = undefined;
+    this.devices.delete(device);
+    device.mute = undefined;
   }
 
   /** Returns those that are over, which last until `end` is called for them. */
   over(): WatchedDevice[] {
+    return this.#having((left) => left <= 0);
+  }
+
+  lasting(): WatchedDevice[] {
+    return this.#having((left) => left > 0);
+  }
+
+  #having(isLeft: (ms: number) => boolean): WatchedDevice[] {
     if (this.devices.size === 0) return [];
     const now = { wall: this.time.wall(), running: this.time.running() };
-    return [...this.devices.values().filter((device) => leftMs(device, now) <= 0)];
+    return [...this.devices.values().filter((device) => isLeft(leftMs(device, now)))];
   }
 
   /** Returns the end of a device's mute in Unix milliseconds, or undefined if it has none. */

@@ -15,7 +15,8 @@ import type { Document } from "../storage/tables/document.ts";
 import { isAlert } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
 import { signatureOf, subjectsOf } from "./conditions.ts";
-import { erasedTest } from "./erased.ts";
+import { erasedTest, formerRule } from "./erased.ts";
+import type { EndedAlert } from "./history.ts";
 import { expectListed } from "./listed_devices.ts";
 import { type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
@@ -282,21 +283,37 @@ export class TableRules {
     return found;
   }
 
-  /** Runs `erase`, which deletes the chosen rows, and ends the alerts of the devices that it means. */
+  /**
+   * Runs `erase`, which deletes the chosen rows. The devices that it means lose their alerts and
+   * their history.
+   */
   erasing<T>(table: string, choice: RowChoice, erase: () => Promise<T>): Promise<T> {
-    const rules = this.#byTable.get(table);
-    return rules === undefined ? erase() : this.#reading.run(async () => {
+    const { history } = this.deps;
+    const rules = this.#byTable.get(table) ?? [];
+    const isInForce = (alert: EndedAlert) =>
+      rules.some(({ rule }) => rule.name === alert.rule && rule.by?.name === alert.by_column);
+    const former = history?.all.filter((alert) => alert.table === table && !isInForce(alert)) ?? [];
+    return rules.length + former.length === 0 ? erase() : this.#reading.run(async () => {
       const store = await this.store();
+      const namings = [
+        ...rules.map(({ rule, watch }) => ({ rule, watch })),
+        ...new Set(former.map(({ by_column }) => by_column)).values()
+          .map((by) => ({ rule: formerRule(store, table, by), watch: undefined })),
+      ];
       const tests = [];
-      for (const { rule } of rules) tests.push(await erasedTest(store, rule, choice));
+      for (const { rule } of namings) tests.push(await erasedTest(store, rule, choice));
       const erased = await erase();
-      for (const [i, { rule, watch }] of rules.entries()) {
+      for (const [i, { rule, watch }] of namings.entries()) {
         const isErased = await tests[i]();
-        if (this.#rules.get(rule.name)?.watch !== watch) continue;
-        for (const device of watch.devices.values()) {
-          if (isErased(device)) watch.end(device, "its history was deleted");
+        if (watch !== undefined && this.#rules.get(rule.name)?.watch === watch) {
+          for (const device of watch.devices.values()) {
+            if (isErased(device)) watch.end(device, "its history was deleted");
+          }
+          expectListed(rule, watch);
         }
-        expectListed(rule, watch);
+        history?.forget((alert) =>
+          alert.table === table && alert.by_column === rule.by?.name && isErased(alert)
+        );
       }
       // A full disk must not fail a deletion, which is the way to make room.
       await this.deps.journal.stored();

@@ -8,7 +8,7 @@ import {
   stateOf,
   type WatchedDevice,
 } from "./device.ts";
-import type { AlertHistory, EndedAlert } from "./history.ts";
+import { type AlertHistory, type EndedAlert, timesOf } from "./history.ts";
 import type { AlertJournal } from "./journal.ts";
 import {
   type AlertMessage,
@@ -17,7 +17,7 @@ import {
   headingOf,
   roughDuration,
 } from "./messages.ts";
-import { Mutes } from "./mutes.ts";
+import { endingOf, type MutedAlert, Mutes } from "./mutes.ts";
 import { OthersAlert } from "./others.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
@@ -35,20 +35,8 @@ const OTHERS: DeviceName = { topic: "" };
 /** An alert flaps if it fires so many times, each within the pause after its last resolution. */
 const FLAPPING = { times: 5, pauseMs: 3_600_000 };
 
-const MUTE_ENDED = "The mute has ended";
-
-/** What a muted alert has besides its last message. */
-export interface MutedAlert {
-  readonly muted_until: string;
-  /** Whether the condition holds by the readings, and the sentence that says so. */
-  readonly holds: boolean;
-  readonly text_now: string;
-  /** When it last began to fire by the readings. Undefined if it has ended by them. */
-  readonly since_now: string | undefined;
-}
-
 export interface WatchDependencies {
-  readonly history?: Pick<AlertHistory, "add">;
+  readonly history?: AlertHistory;
   readonly journal: Pick<AlertJournal, "note" | "hasRoom" | "waiting">;
   readonly time: RunningTime;
   readonly log: Pick<Log, "info" | "warn">;
@@ -126,10 +114,11 @@ export class RuleWatch {
 
   /** How many of the `active` alerts are muted. */
   get muted(): number {
-    return this.#mutes.devices.values().reduce((sum, device) => {
-      const isCounted = this.#announced.has(device) || device.active;
-      return sum + Number(isCounted && this.#mutes.endOf(device) !== undefined);
-    }, 0);
+    return this.#activeAmong(this.#mutes.lasting());
+  }
+
+  #activeAmong(devices: readonly WatchedDevice[]): number {
+    return devices.filter((device) => device.active || this.#announced.has(device)).length;
   }
 
   /** Returns undefined unless the alert is muted. */
@@ -313,7 +302,7 @@ export class RuleWatch {
     const devices = [...counted, ...named].filter(({ mute }) => forMs > 0 || mute !== undefined);
     const { until } = this.#mutes.begin(devices, forMs, topic === undefined && by === undefined);
     for (const device of devices) this.note(device);
-    const count = devices.filter((device) => this.#announced.has(device) || device.active).length;
+    const count = this.#activeAmong(devices);
     if (!this.paused) this.#endMutes();
     return { count, until };
   }
@@ -323,28 +312,28 @@ export class RuleWatch {
     if (over.length === 0 || !this.deps.journal.hasRoom) return;
     const others = this.#others;
     const now = this.deps.time.running();
+    const endsOthers = over.includes(others);
+    if (endsOthers) this.#mutes.end(others);
     const together = [];
     for (const device of over) {
       if (device === others) continue;
       // It still fires for its receivers, so it is not resolved only to wait for its `for` again.
-      if (device.announced !== undefined) this.#advance(device, now, 0);
+      if (device.announced !== undefined && device.holds) this.#advance(device, now, 0);
       const { ofRule } = device.mute!;
       this.#mutes.end(device);
       if (!device.active || device.announced === undefined) this.#announce(device);
       else if (ofRule) together.push(Object.assign(device, { announcedAt: now }));
-      else this.#remind(device, MUTE_ENDED);
+      else this.#remind(device, endingOf(1));
       this.note(device);
     }
-    if (over.includes(others)) {
-      this.#mutes.end(others);
+    if (endsOthers) {
+      for (const device of this.#waiting) this.#announce(device);
+      this.note(others);
       this.#tellOfOthers(true);
       if (others.announced !== undefined) return;
     }
     // The last one speaks for all, so that a kill between two transactions does not repeat the count.
-    const last = together.pop();
-    if (last === undefined) return;
-    const count = together.length + 1;
-    this.#remind(last, count === 1 ? MUTE_ENDED : `${MUTE_ENDED}, and ${count} alerts still fire`);
+    if (together.length > 0) this.#remind(together.at(-1)!, endingOf(together.length));
   }
 
   /** Ends the periods that have run out. Call it every second. */
@@ -424,16 +413,10 @@ export class RuleWatch {
 
   /** Gives an alert that was announced its entry in the history. The caller must note the device. */
   #record(device: WatchedDevice, ended: EndedAlert["ended"]): void {
-    const { topic, by, firedText: text, changedAtOrigin } = device;
+    const { topic, by, firedText: text } = device;
     if (text === undefined) return;
     device.firedText = undefined;
     const { name: rule, terms, deps: { time, history } } = this;
-    const wall = time.wall();
-    const hasClockFallen = device.since > wall;
-    const since = hasClockFallen ? wall - (time.running() - device.beganAt) : device.since;
-    // A backlog has ended the alert when the gateway got that reading, as its beginning counts too.
-    const byOrigin = ended === "resolved" && terms.silentForMs === undefined && changedAtOrigin;
-    const end = byOrigin ? Math.min(wall, byOrigin + (terms.keepFiringForMs ?? 0)) : wall;
     history?.add({
       rule,
       title: terms.title,
@@ -442,8 +425,8 @@ export class RuleWatch {
       ...this.columns,
       text,
       unnamed: terms.unnamedText?.(device),
-      since: Math.round(since),
-      until: Math.round(Math.max(since, end)),
+      // A silence ends when the broker hears the device, whenever a gateway did.
+      ...timesOf(device, time, ended === "resolved" && !terms.silentForMs, terms.keepFiringForMs),
       ended,
     }, this.#keyOf(device));
   }
@@ -493,7 +476,7 @@ export class RuleWatch {
     if (others.firedText === undefined) Object.assign(others, { since: time.wall(), beganAt: now });
     // The history keeps the height of a storm.
     if (due.count > Number(others.announced?.value)) others.firedText = undefined;
-    const ending = endsMute ? `. ${MUTE_ENDED}, and ${this.active} alerts still fire` : "";
+    const ending = endsMute ? `. ${endingOf(this.active)}` : "";
     this.#publish(others, true, due.count, due.says + ending);
   }
 

@@ -26,3 +26,16 @@ Deno.test("a provider whose reserve is much of max_bytes is reported with its sh
     /Storage store is 7\d% full, which is nearly all that publishes may use/,
   );
 });
+
+Deno.test("K31 a mute at max_bytes outlasts a restart, and the history takes none of the reserve", async () => {
+  await using site = await fullSite();
+  await site.offer(reading("float", 1), reading("sump", 1), reading("sump", 0));
+  const body = JSON.stringify({ rule: "leak", for: "1h" });
+  const answer = await site.request("../actions/mute-alert", { method: "POST", body });
+  assert.equal(answer.status, 200, answer.body);
+  assert.equal((await site.get("alerts/history")).total, 1);
+  await site.restart("kill");
+  const [{ topic, muted_until }] = (await site.get("alerts")).alerts;
+  assert.deepEqual([topic, muted_until], ["plant/float", JSON.parse(answer.body).until]);
+  assert.equal((await site.get("alerts/history")).total, 0);
+});

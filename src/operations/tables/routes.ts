@@ -217,6 +217,7 @@ export class TableRoutes {
         gone.rows += rows;
         gone.figures += figures;
       }
+      await this.alerts?.()?.forgetTopics(filter);
       await broker.peers.erased(filter);
       return { ...gone, skipped };
     };

@@ -36,6 +36,8 @@ export interface ReloadParts {
   readonly ofEdits: readonly Prepare[];
   readonly ingest: () => Ingest | undefined;
   readonly provider: (name: string) => Provider | undefined;
+  /** Deletes what the running broker still knows of a table that was dropped. */
+  readonly forgetTable?: (name: string) => Promise<void> | undefined;
   readonly files?: () => LoadedFiles | undefined;
   readonly timers: Timers;
   readonly clock: Clock;
@@ -173,7 +175,7 @@ export class Reloads implements RunningSettings, EditsStore {
   async #deleteTable(table: string, isConfirmed: boolean): Promise<void> {
     const removed = await this.#removed();
     if (!removed) throw new ChangeRefused("not_found", `this needs ${EDITS_KEY} and a database`);
-    await removed.delete(table, isConfirmed, () => this.#stopped)
+    await removed.delete(table, isConfirmed, () => this.#stopped, this.parts.forgetTable)
       .catch(failure(`table ${table} is not wholly deleted`));
   }
 

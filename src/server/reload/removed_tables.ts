@@ -109,7 +109,12 @@ export class RemovedTables {
    * An interrupted deletion leaves the table listed, with fewer rows.
    * @throws ChangeRefused, or an Error of the database
    */
-  async delete(name: string, isConfirmed: boolean, isStopping: () => boolean): Promise<void> {
+  async delete(
+    name: string,
+    isConfirmed: boolean,
+    isStopping: () => boolean,
+    forget?: (name: string) => Promise<void> | undefined,
+  ): Promise<void> {
     const found = (await this.list()).find(({ table }) => table === name);
     if (found === undefined) {
       throw new ChangeRefused(
@@ -127,6 +132,7 @@ export class RemovedTables {
       if (isStopping()) throw new Error("the broker is stopping");
     }
     await forgetTableNotes(this.provider, name, found.rollups);
+    await forget?.(name);
     await flushProviders([this.provider]);
   }
 }

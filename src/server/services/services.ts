@@ -144,6 +144,7 @@ export class Services {
       ofEdits: [reloadWithLimits(retention, tables), this.#alerts.reload],
       ingest: () => features.ingest?.opened,
       provider: (name) => this.#broker.providers.get(name),
+      forgetTable: (name) => this.#alerts.service?.alerts.forgetTable(name),
       files: () => features.backups?.files,
       timers: this.context.timers,
       clock: this.context.clock,
