@@ -113,7 +113,7 @@ export class Alerts {
     this.#hasTimeNote = notes.time !== undefined;
     const stalledMs = (clientId: string) =>
       context.counters.waitingClients.stalledMs(clientId, clock.monotonic());
-    const history = this.history = new AlertHistory(journal);
+    const history = this.history = new AlertHistory(journal, this.time);
     const deps = { journal, history, time: this.time, log, brokerId, stalledMs };
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));

@@ -1,4 +1,5 @@
 /** What each kind of condition compares, says and stores. */
+import { Buffer } from "node:buffer";
 import { columnName } from "../config/ingest/names.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import { numberMeant } from "../config/values/reading.ts";
@@ -179,7 +180,7 @@ export function columnsOfSubject(
 ): { table?: string; by_column?: string; value_column?: string } {
   if (subject === "") return {};
   // A damaged subject must not pass for that of the broker, whose alerts need other rights.
-  const [table = "?", by, value] = Object.values(jsonIn(new TextEncoder().encode(subject)) ?? []);
+  const [table = "?", by, value] = Object.values(jsonIn(Buffer.from(subject)) ?? []);
   return { table, by_column: by ?? undefined, value_column: value ?? undefined };
 }
 

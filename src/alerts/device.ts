@@ -119,13 +119,33 @@ export function noteOf(
   rule: string,
   subjects: readonly string[],
 ): DeviceNote {
-  const { order: _order, inDoubt: _inDoubt, resent: _resent, clientId: _id, ...counted } = device;
-  const { birth: _birth, dataValue: _dataValue, isRanked: _isRanked, heard: _heard, ...kept } =
-    counted;
-  const { flaps: _flaps, forMs: _forMs, stored, firedText, ...rest } = kept;
-  const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
+  const {
+    order: _order,
+    inDoubt: _inDoubt,
+    resent: _resent,
+    clientId: _id,
+    birth: _birth,
+    dataValue: _dataValue,
+    isRanked: _isRanked,
+    heard: _heard,
+    flaps: _flaps,
+    forMs: _forMs,
+    stored,
+    firedText,
+    heardAt,
+    changedAt,
+    beganAt,
+    announcedAt,
+    ...state
+  } = device;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
-  const note = { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };
+  // Each copy of a device costs publishers time when many alerts change together.
+  const note = Object.assign(state, {
+    rule,
+    subject: subjects[0],
+    aliases: subjects.slice(1),
+    periods,
+  });
   const { announced, mute } = state;
   if (mute === undefined && firedText === announced?.text) return note;
   return { ...note, firedText: firedText ?? null, lastTold: announced?.time };

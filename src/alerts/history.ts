@@ -9,6 +9,9 @@ import type { RunningTime } from "./running_time.ts";
 /** The last two bounds keep a storm and a flapping alert from evicting what else has happened. */
 const MOST = { inAll: 1_000, ofRule: 200, ofAlert: 20 };
 
+/** A rule has a storm if it ends all the alerts that it may keep within this time. */
+const STORM_MS = 10_000;
+
 const OF_ENDED = "ended/";
 
 /** Its times are Unix milliseconds. */
@@ -37,6 +40,8 @@ interface HistoryEntry {
   /** Rises with each entry, whatever the clock does. */
   readonly number: number;
   readonly alert: EndedAlert;
+  /** The running time at which it was added, if that was in this run. */
+  readonly addedAt?: number;
 }
 
 /** Keeps the alerts that have ended. A new entry takes over the note of the one that it evicts. */
@@ -45,7 +50,10 @@ export class AlertHistory {
   #entries: HistoryEntry[] = [];
   readonly #freeKeys = new Set(Array.from({ length: MOST.inAll }, (_, i) => OF_ENDED + i));
 
-  constructor(private readonly journal: Pick<AlertJournal, "note" | "noteBeside">) {}
+  constructor(
+    private readonly journal: Pick<AlertJournal, "note" | "noteBeside">,
+    private readonly time: Pick<RunningTime, "running">,
+  ) {}
 
   /** @throws StorageFailure */
   async load(provider: Provider): Promise<void> {
@@ -77,13 +85,18 @@ export class AlertHistory {
     if (evicted) this.#entries.splice(this.#entries.indexOf(evicted), 1);
     const key = evicted?.key ?? this.#freeKeys.values().next().value!;
     this.#freeKeys.delete(key);
-    this.#entries.push({ key, number, alert });
-    this.journal.noteBeside(stateKey, key, { ...alert, number });
+    const addedAt = this.time.running();
+    this.#entries.push({ key, number, alert, addedAt });
+    // In a storm most entries are evicted at once, so only those that last until a tick are written.
+    // A kill before that leaves earlier ones of the same storm in their places.
+    const isStorm = evicted?.alert.rule === alert.rule && !isSame(evicted.alert, alert) &&
+      addedAt - (evicted.addedAt ?? -Infinity) < STORM_MS;
+    this.journal.noteBeside(isStorm ? undefined : stateKey, key, { ...alert, number });
   }
 
-  #evictedBy({ rule, topic, by }: EndedAlert): HistoryEntry | undefined {
-    const ofRule = this.#entries.filter(({ alert }) => alert.rule === rule);
-    const ofAlert = ofRule.filter(({ alert }) => alert.topic === topic && alert.by === by);
+  #evictedBy(added: EndedAlert): HistoryEntry | undefined {
+    const ofRule = this.#entries.filter(({ alert }) => alert.rule === added.rule);
+    const ofAlert = ofRule.filter(({ alert }) => isSame(alert, added));
     if (ofAlert.length >= MOST.ofAlert) return ofAlert[0];
     // The alert that counts others tells how large a storm was, and so it outlasts them.
     if (ofRule.length >= MOST.ofRule) return ofRule.find(({ alert }) => alert.topic !== "");
@@ -97,4 +110,8 @@ export class AlertHistory {
       this.journal.note(key, undefined);
     });
   }
+}
+
+function isSame(a: EndedAlert, b: EndedAlert): boolean {
+  return a.topic === b.topic && a.by === b.by;
 }

@@ -174,11 +174,14 @@ export class AlertJournal {
     this.#unnoted.set(key, [...this.#unnoted.get(key) ?? [], change]);
   }
 
-  /** Schedules a note for the transaction of the note `owner`. Full storage may lose it. */
-  noteBeside(owner: string, key: string, content: object): void {
+  /**
+   * Schedules a note that full storage may lose.
+   * @param owner the note whose transaction is to store it, or undefined if it may wait for a `retry`
+   */
+  noteBeside(owner: string | undefined, key: string, content: object): void {
     this.#due.delete(key);
     this.#newest.delete(key);
-    this.#sideNotes.add(owner, key, content);
+    this.#sideNotes.add({ key, content }, owner);
   }
 
   #queue(number: number, message: AlertMessage): AlertChange {
@@ -227,7 +230,7 @@ export class AlertJournal {
 
   /** Tries again what has failed. Call it every second. */
   retry(): void {
-    if (this.#writes.size === 0 && this.#due.size === 0) this.#writeRefusedSideNotes();
+    if (this.#writes.size === 0 && this.#due.size === 0) this.#writePostponed();
     if (this.provider.failing) this.note(PROBE, this.context.clock.monotonic());
     if (this.#writes.size === 0 && this.#due.size > 0) this.#write();
     this.#idleTicks = this.waiting === 0 ? 0 : this.#idleTicks + 1;
@@ -261,9 +264,9 @@ export class AlertJournal {
       [key, this.#newest.get(key)!] as const
     );
     const changes = due.map(([key]) => this.#unnoted.get(key) ?? []);
-    const offered = this.#sideNotes.takeFor(due.map(([key]) => key));
+    const offered = due.flatMap(([key]) => this.#sideNotes.takeFor(key));
     const beside = this.failing ? [] : offered;
-    if (this.failing) this.#sideNotes.refuse(offered);
+    if (this.failing) this.#sideNotes.postpone(offered);
     const rows = [
       ...due.map(([key, { content }]) => this.#row(key, content)),
       ...changes.flat().map(({ key, message }) => this.#row(key, message)),
@@ -290,7 +293,7 @@ export class AlertJournal {
         if (!this.#newest.has(key)) this.#newest.set(key, note);
         this.#unnoted.set(key, [...changes[i], ...this.#unnoted.get(key) ?? []]);
       }
-      this.#sideNotes.refuse(beside);
+      this.#sideNotes.postpone(beside);
       // There may be room without them.
       if (beside.length > 0 && isAtBound(error) && !this.failing) return this.flush();
       this.failing = true;
@@ -304,8 +307,8 @@ export class AlertJournal {
     this.#writes.add(write);
   }
 
-  #writeRefusedSideNotes(): void {
-    const notes = this.#sideNotes.takeRefused();
+  #writePostponed(): void {
+    const notes = this.#sideNotes.takePostponed();
     if (notes.length === 0) return;
     const rows = notes.map(({ key, content }) => this.#row(key, content));
     const write = failureOfWrite(storeRows(this.provider, rows)).then((failure) => {

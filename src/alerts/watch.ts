@@ -179,6 +179,7 @@ export class RuleWatch {
       dismissed: false,
       since: 0,
       announced: undefined,
+      firedText: undefined,
       heard: false,
       flaps: 0,
       stored: "outdated",

@@ -76,7 +76,9 @@ Deno.test("K32 a device's history goes with its rows, whether its rule is in for
 
 Deno.test("K32 the history keeps 1,000 entries, 200 of a rule and 20 of an alert", () => {
   const notes = new Map();
-  const history = new AlertHistory({ noteBeside: (_owner, key, note) => notes.set(key, note) });
+  const history = new AlertHistory({ noteBeside: (_owner, key, note) => notes.set(key, note) }, {
+    running: () => 0,
+  });
   const add = (rule: string, count: number, topicOf = (n: number) => `${n}`) => {
     for (let n = 0; n < count; n++) history.add({ rule, topic: topicOf(n), until: n }, "");
   };
