@@ -4,7 +4,7 @@ import { AlertHistory } from "../../src/alerts/history.ts";
 import { StorageFailure } from "../../src/storage/contract.ts";
 import { HOUR, MINUTE } from "../support/server.ts";
 import { until } from "../support/wait.ts";
-import { door, MuteSite, OPEN, ROUTES, rules } from "./mute_site.ts";
+import { door, MuteSite, OPEN, ROUTES, rules, WARM } from "./mute_site.ts";
 
 const flap = (name: string) => [door(name, true), door(name, false)];
 const warmed = (id: number) => [5, -5].map((temp) => ["radio/pi", { id, temp }] as const);
@@ -16,7 +16,7 @@ Deno.test("K32 K33 the history has each ended alert for those who saw it, also a
   assert.deepEqual(await site.history(), []);
   const titled = OPEN.replace("}", ", title: Door, repeat_interval: 1h}");
   await site.reload({
-    alerts: rules(titled, "warm: {table: radio, by: id, value: temp, above: 0}"),
+    alerts: rules(titled, WARM),
   });
   await site.rulesHaveRead();
   await site.publish(door("barn", true));

@@ -93,9 +93,8 @@ Deno.test("K31 a changed limit keeps a mute, and dismissing, deleting and removi
 });
 
 Deno.test("K31 a muted outage keeps its devices quiet after its grace", async () => {
-  const offline = "offline: {table: doors, value: state, equals: offline}";
+  const offline = "offline: {table: doors, value: state, equals: offline, for: 1m}";
   await using site = await MuteSite.open({ alerts: `outage_grace: 10m\n${rules(offline)}` });
-  await site.reload({ alerts: `outage_grace: 10m\n${rules(offline.replace("}", ", for: 1m}"))}` });
   await site.rulesHaveRead();
   const names = [1, 2, 3, 4, 5];
   for (const n of names) {
