@@ -67,7 +67,7 @@ export function fieldsOfRows(topic: string, { route, columns, sparkplug }: OpenT
     for (const { doc, received_at: at } of body.rows) {
       visitValues(doc, (name, value) => {
         const isAdded = (sparkplug ? ADDED_TO_SPARKPLUG : ADDED).test(name);
-        if (!isAdded) addEarlier(ofRows, name, value, at);
+        if (!isAdded && value !== "") addEarlier(ofRows, name, value, at);
       });
     }
   }

@@ -10,6 +10,7 @@ import { jsonIn } from "../storage/notes/kind.ts";
 import { numberOf } from "../storage/tables/column_values.ts";
 import {
   Descriptions,
+  isSameField,
   labelOf,
   sharedBy,
   shownNumber,
@@ -72,18 +73,28 @@ function limitsOf({ condition }: AlertRule): number[] {
 
 const descriptions = new WeakMap<readonly ValueEntry[], Descriptions>();
 
-/** A rule without `by` does not know which device of a topic has sent a reading. */
-export function descriptionOf(
-  { value, described }: AlertRule,
-  topic: string,
-  by?: string,
-): ValueDescription {
-  if (value === undefined || described === undefined) return {};
+function describedValue({ value, described }: AlertRule) {
+  if (value === undefined || described === undefined) return undefined;
   const { name, source } = value;
-  if (source && "level" in source) return {};
+  if (source && "level" in source) return undefined;
   const field = source?.path.join(".") ?? name.replace(/^doc\./, "");
   const all = descriptions.getOrInsertComputed(described, () => new Descriptions(described));
-  return sharedBy(all.within(topic, field, by === undefined ? undefined : [by]));
+  return { all, field };
+}
+
+/** A rule without `by` does not know which device of a topic has sent a reading. */
+export function descriptionOf(rule: AlertRule, topic: string, by?: string): ValueDescription {
+  const value = describedValue(rule);
+  return sharedBy(value?.all.within(topic, value.field, by === undefined ? undefined : [by]) ?? []);
+}
+
+/** Returns true if the rule's value has a plausible range for some device of the topic. */
+export function hasRange(rule: AlertRule, topic: string): boolean {
+  const value = describedValue(rule);
+  return value !== undefined &&
+    value.all.covering(topic).some(({ path, plausible }) =>
+      plausible !== undefined && isSameField(path.join("."), value.field)
+    );
 }
 
 /** A converted limit is rounded, but not past the reading. Others stay as they are written. */

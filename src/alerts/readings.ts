@@ -2,6 +2,7 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
+import { invalidPartOf, withInvalidValues } from "../ingest/payloads/invalid_values.ts";
 import {
   marksOf,
   mayBeHistorical,
@@ -14,7 +15,7 @@ import { LONGEST_CELL } from "../storage/contract/ingest.ts";
 import { RowValues, valueAt } from "../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import type { Document } from "../storage/tables/document.ts";
-import { comparable, meets, type ReadingValue } from "./conditions.ts";
+import { comparable, hasRange, meets, type ReadingValue } from "./conditions.ts";
 import { type WatchedTopic, watchedTopic, watchesDevice } from "./watched_topic.ts";
 
 export interface DeviceName {
@@ -109,6 +110,16 @@ export class WatchedRow {
       bdSeq: session?.bdSeq,
       birthId: session?.birthId,
     };
+  }
+
+  /** Is like `readingFor`, but only for a value that has a plausible range and is below `_invalid`. */
+  implausibleFor(rule: AlertRule): DeviceReading | undefined {
+    if (!hasRange(rule, this.topic)) return undefined;
+    this.#read();
+    if (invalidPartOf(this.#parsed) === undefined) return undefined;
+    const document = () => ({ doc: withInvalidValues(this.#doc) });
+    return new WatchedRow(this.topic, this.receivedAt, this.messageId, document, this.facts)
+      .readingFor(rule);
   }
 
   /** Returns true if the rule watches a single value, and the row is empty or has `null` for it. */

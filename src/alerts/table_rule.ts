@@ -95,7 +95,7 @@ export class TableRule {
     if (!this.matched && row.topic === rule.topic) {
       this.awaitedTopic = row.saysNoValue(rule) ? row.topic : undefined;
     }
-    const reading = row.readingFor(rule);
+    const reading = row.readingFor(rule) ?? this.#firstImplausible(row);
     if (reading === undefined) return;
     const known = watch.find(reading);
     const isWill = reading.role === "will" || isLateWill;
@@ -120,6 +120,14 @@ export class TableRule {
     // A start may not find a rare value among the rows, and does not look for the last birth.
     const isNew = isFirst && rule.value || device.birthId !== birthId;
     if (isNew && device.heard) watch.note(device, undefined, "open");
+  }
+
+  /** A device whose values are implausible from the start would otherwise never become silent. */
+  #firstImplausible(row: WatchedRow): DeviceReading | undefined {
+    const reading = this.isSilence ? row.implausibleFor(this.rule) : undefined;
+    const isNew = reading !== undefined && this.rule.devices === undefined &&
+      this.watch.find(reading) === undefined;
+    return isNew ? { ...reading, value: undefined } : undefined;
   }
 
   /** Takes the rows of a message that came before its route, and so shows no life at present. */

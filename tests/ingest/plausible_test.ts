@@ -7,6 +7,7 @@ import { valueAt } from "../../src/storage/tables/column_values.ts";
 import { Spellings } from "../../src/storage/tables/spellings.ts";
 import { accepted, LEAST, load } from "../config/support.ts";
 import { InProcessServer, SECOND } from "../support/server.ts";
+import { PageRequests } from "../operations/saved/page_requests.ts";
 import { until } from "../support/wait.ts";
 import { assertPlausible } from "./plausible.ts";
 
@@ -56,6 +57,11 @@ Deno.test("N110 a range spares times and the names of devices, and leaves other 
     "alerts: {rules: {hot: {table: t, by: sensor, value: v, above: 0}}}",
   );
   assert.deepEqual(movedOf(ranges, Object.fromEntries(fields.map((it) => [it, 5]))), { v: 5 });
+  const byName = rangesOf(
+    "{topic: a/+, field: air_t, plausible: [0, 1]}",
+    "columns: {air.t: REAL}",
+  );
+  assert.deepEqual(movedOf(byName, { air: { t: 5 } }), { air: { t: 5 } });
   assert.equal(rangesOf("{topic: b/+, plausible: [0, 1]}, {topic: a/+, unit: W}"), undefined);
 });
 
@@ -115,14 +121,48 @@ Deno.test("N110 a value that is only implausible is silent, also over a restart,
   await server.rulesHaveRead();
   await send(-20);
   await send(-127, 120);
+  await server.publish(["cold/new", { temp: 85 }]);
   await server.restart();
   await server.rulesHaveRead();
   for (let i = 0; i < 4; i++) {
     await server.time.pass(4 * SECOND);
     await send(-127);
+    await server.publish(["cold/new", { temp: 85 }]);
   }
-  assert.deepEqual(await firing(), ["single", "temp"]);
+  assert.deepEqual(await firing(), ["single", "temp", "temp"]);
   assert.equal((await server.answer("ingest/probe/last?values=value")).rows[0].value, -20);
   await send(-19);
-  await until("both alerts to end", async () => (await firing()).length === 0);
+  await server.publish(["cold/new", { temp: 4 }]);
+  await until("the alerts to end", async () => (await firing()).length === 0);
+});
+
+Deno.test("N110 a saved range holds at once, also for a retained message and for a preview", async () => {
+  await using server = await InProcessServer.start({ editsFile: "edits.yaml" });
+  const page = new PageRequests(server.operationsPort);
+  const value = { topic: "cold/+", field: "temp" };
+  const range = (...plausible: number[]) =>
+    page.change("set-value", { value: { ...value, plausible } });
+  const send = (temp: number) => server.publish(["cold/a", { temp, hum: 70 }, { retain: true }]);
+  const stored = () => server.sql("SELECT temp FROM cold WHERE hum = 70 ORDER BY _id");
+  await range(-60, 60);
+  await send(-127);
+  const { route } = await page.suggest("cold/a");
+  for (const [filter, rows] of [[route.filter, 1], ["cold/#", 0]]) {
+    const saved = await page.change("add-route", { route: { ...route, filter }, retained: true });
+    assert.equal(saved.retained.stored, rows);
+  }
+  await range(-200, 60);
+  await send(-128);
+  await range(0, 60);
+  await send(-1);
+  await page.change("remove-value", { value });
+  await send(-2);
+  assert.deepEqual(stored(), [null, -128, null, -2]);
+
+  await range(0, 60);
+  server.sql("DELETE FROM cold");
+  const judged = async (value: string) =>
+    (await page.get("ingest/cold/alert-preview", { value, below: 99, last_messages: true }))
+      .meeting;
+  assert.deepEqual([await judged("temp"), await judged("hum")], [0, 1]);
 });

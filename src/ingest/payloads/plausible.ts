@@ -9,7 +9,7 @@ import {
 import type { PlausibleValues } from "../../config/resolve/plausible.ts";
 import { isObject } from "../../platform/json_object.ts";
 import { numberIn, RowValues } from "../../storage/tables/column_values.ts";
-import { Descriptions, type ValueEntry } from "../../topics/descriptions.ts";
+import { Descriptions, isSameField, type ValueEntry } from "../../topics/descriptions.ts";
 import { INVALID, withValuesMoved } from "./invalid_values.ts";
 import { sourceAt, sparedPaths } from "./valid_if.ts";
 
@@ -63,10 +63,13 @@ export class PlausibleRanges {
     const withComma = pathsOf(
       columns.map(({ source }) => source).filter((it) => "path" in it && it.decimalComma),
     );
+    const read = pathsOf(columns.map(({ source }) => source));
     const own = new Set(new Descriptions(entries).touching([route.filter]));
     const fields = new Map<ValueEntry, RangedField>();
     for (const entry of entries) {
-      const { path } = entry;
+      // The page takes `ENERGY_Power` for the column's `ENERGY.Power` too.
+      const alike = read.filter((path) => isSameField(path.join("."), entry.path.join(".")));
+      const path = alike.find((it) => isWithin(it, entry.path)) ?? alike[0] ?? entry.path;
       if (!own.has(entry) || spared.some((outer) => isWithin(path, outer))) continue;
       const decimalComma = withComma.some((other) => isWithin(path, other));
       fields.set(entry, { id: JSON.stringify(path), source: { path, decimalComma } });
@@ -94,7 +97,7 @@ export class PlausibleRanges {
     for (const entry of entries) {
       const { id, source } = this.fields.get(entry)!;
       const number = judged.has(id) ? null : numberIn(row.found(source), source);
-      if (number === null || !this.#isOfDevice(entry, row)) continue;
+      if (number === null || !this.#isOfDevice(entry.by, source.path, row)) continue;
       judged.add(id);
       const [lowest, highest] = entry.plausible!;
       if (number < (lowest ?? number) || number > (highest ?? number)) {
@@ -105,7 +108,7 @@ export class PlausibleRanges {
   }
 
   /** A TEXT column beside the one of numbers has the value itself, which names nothing. */
-  #isOfDevice({ by, path }: ValueEntry, row: RowValues): boolean {
+  #isOfDevice(by: string | undefined, path: DocumentPath, row: RowValues): boolean {
     return by === undefined ||
       this.naming.some((source) =>
         row.text(source) === by && !("path" in source && isWithin(path, source.path))
