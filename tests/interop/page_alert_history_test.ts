@@ -30,6 +30,7 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     editsFile: "edits.yaml",
     ingest: "routes: [{filter: home/+, table: home, columns: " +
       "{leak: INTEGER, temp: REAL, energy: REAL}}]",
+    more: "values: [{topic: home/hall, field: temp, scale: 0.1, unit: °C}]",
     alerts: `rules:
   leak: {table: home, value: leak, equals: 1, title: "${TITLE}"}
   warm: {table: home, topic: home/freezer, value: temp, above: -12, title: The freezer is warm}
@@ -86,7 +87,7 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     assert.deepEqual(await browser.evaluate(RED_PIXELS), { limit: true, tint: true });
     await shot("plot");
     await browser.go(`${url}#tables?table=home&field=temp&topic=home/hall`);
-    await browser.until(".alert-key", "^fire: above 900 .off the scale.$");
+    await browser.until(".alert-key", "^fire: above 90 °C .off the scale.$");
     assert.deepEqual(await browser.evaluate(RED_PIXELS), { limit: false, tint: false });
     await browser.go(`${url}#tables?table=home&field=temp`);
     await browser.until(".alert-key", "above -12.*an alert fired");
