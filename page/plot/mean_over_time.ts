@@ -12,8 +12,11 @@ const USUAL_PAUSES = 5;
 /** So many of a device's pauses are no longer than its usual one. */
 const USUAL_SHARE = 0.9;
 
-/** A healthy plug is silent for days at 0 W, so a value this near to zero holds without limit. */
+/** A healthy plug is silent for days at 0 W, so a value this near to zero holds through a gap. */
 const REST_SHARE = 0.02;
+
+/** A longer pause comes from a wrong clock, and no value holds in it. */
+const LONGEST_PAUSE_MS = 400 * 86_400_000;
 
 /** In a shorter bucket a lone reading is shown as it is, and not mixed with the one before it. */
 const LONG_BUCKET_MS = 3_600_000;
@@ -71,7 +74,8 @@ export function withMeanOverTime(
   const endOf = (point: HeldReading, next: TracePoint | undefined) => {
     const at = lastOf(point);
     while (gaps[gap]?.from < at) gap++;
-    const end = Math.min(gaps[gap]?.from ?? Infinity, next ? firstOf(next) : span.to);
+    const end = Math.min(gaps[gap]?.from ?? Infinity, next ? firstOf(next) : Infinity, span.to);
+    if (end - at > LONGEST_PAUSE_MS) return at;
     const isWhole = end - at <= SHORTEST_GAP_MS || Math.abs(point.last) <= REST_SHARE * peak;
     return isWhole ? end : Math.min(end, at + holdMs);
   };

@@ -2,6 +2,7 @@
 import { localTime, localZone, type Retention } from "../figures.ts";
 import type { Rollup, SelectedTable } from "../open_table.ts";
 import { type Query, state } from "../state.ts";
+import type { TimeSpan } from "./picture.ts";
 import {
   DAY_MS,
   figureOf,
@@ -122,6 +123,13 @@ function alignedRange(range: PlotRange, bucketMs: number, rollup?: Rollup): Quer
     to: range.to ? edge(to, Math.ceil) : openEnd(range),
     time_zone: rollup ? zoneFor(rollup) : localZone,
   };
+}
+
+/** Returns the times that a plan asks for, up to `now`. A date is taken for a local one. */
+export function spanOf({ query }: SeriesPlan, now: number): TimeSpan {
+  const [from = -Infinity, to = now] = [query.from, query.to]
+    .map((at) => typeof at === "string" ? Date.parse(`${at}T00:00`) : at as number | undefined);
+  return { from, to: Math.min(to, now) };
 }
 
 /**

@@ -39,6 +39,7 @@ import {
   linesPlan,
   MOST_CHANGES,
   type SeriesPlan,
+  spanOf,
   timeColumnOf,
 } from "./series_plan.ts";
 import { TableStates } from "./table_states.ts";
@@ -138,7 +139,6 @@ function firstTimeOf(rows: readonly Cells[]): number {
 class ColumnReader {
   readonly #began = state.me.now_ms;
   readonly #stopwatch = performance.now();
-  readonly #from: number;
   #checks: BucketChecks | undefined;
   #states: TableStates | undefined;
   #gaps: ValueGaps | undefined;
@@ -149,9 +149,7 @@ class ColumnReader {
     private readonly table: SelectedTable,
     private readonly devices: Devices,
     private readonly isText: boolean,
-  ) {
-    [this.#from] = timesOf(range);
-  }
+  ) {}
 
   async read(): Promise<TableData> {
     const { source, table, range } = this;
@@ -286,12 +284,10 @@ class ColumnReader {
   }
 
   async #withMeans({ plan, answer }: Answered, traces: Trace[], now: number): Promise<Trace[]> {
-    const { ms: bucketMs, query, by, hasRollup } = plan;
+    const { ms: bucketMs, by, hasRollup } = plan;
     if (this.#mixesDevices(by)) return traces;
-    const from = typeof query.from === "number"
-      ? query.from
-      : Math.min(this.#from, firstTimeOf(answer.rows));
-    const span = { from, to: Math.min(now, Number(this.range.to ?? Infinity)) };
+    const span = spanOf(plan, now);
+    const { from } = span;
     const hasRows = from > cutoffOf(this.table);
     const looksBack = Number.isFinite(from) && (hasRows || hasRollup) &&
       traces.some((trace) => lacksStart(trace, span, bucketMs));

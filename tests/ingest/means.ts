@@ -234,8 +234,8 @@ export const releasedRollup = (config, sql) => ({
     await send(2, [[0, 80], [30, 0]]);
     await restartAs([executable()]);
     assert.deepEqual(await held(2), ["hourly", 40, true]);
-    // The bucket that is open at an upgrade gets its mean with its next row.
-    await send(2, [[40, 0]]);
-    await until("the repair", async () => `${await held(2)}` === "hourly,60,false");
+    // A bucket of the release is not rewritten, also if it gets a further row.
+    await send(2, [[40, 10]]);
+    assert.deepEqual(await held(2), ["hourly", 30, true]);
   },
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { withMeanOverTime } from "../../page/plot/mean_over_time.ts";
+import { bucketPoint } from "../../page/plot/traces.ts";
 import { DAY, directMean, HOUR, MINUTE, PLUGS, plugsOn, T0 } from "../ingest/means.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
 
@@ -79,4 +80,14 @@ Deno.test("a plot's mean over time", async (t) => {
       }
     });
   }
+});
+
+Deno.test("a wrong clock adds no time to a plot's mean, nor does a time without a number", () => {
+  const meanOf = (history, gaps = []) => {
+    const points = history.map(([at, value]) => bucketPoint(at, [value]));
+    return withMeanOverTime({ points, gaps }, { from: -Infinity, to: T0 + HOUR }).totals.avg;
+  };
+  const hour = [[T0, 100], [T0 + HOUR / 2, 0]];
+  assert.equal(meanOf([[12_000, 0], ...hour, [T0 + 300 * DAY, 7]]), 50);
+  assert.equal(meanOf(hour, [{ from: T0 + 40 * MINUTE, to: Infinity }]), 75);
 });

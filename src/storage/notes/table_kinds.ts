@@ -37,6 +37,7 @@ export const ROLLUP_DISORDER = noteKind({
   store: "$saguin/rollups",
   topics: /\//,
   shape: oneOf(true),
+  belongs: (_, topic) => /^[^/]+\/-?\d+\/-?\d+$/.test(topic),
   effect: "the mean over time of some buckets stays an estimate",
 });
 

@@ -128,7 +128,7 @@ export type Correction = "withdraw" | "complete" | "refill" | "hold";
 export class ChangedRows {
   /** The columns that the change reads and writes. Removed values follow the others. */
   readonly layout: FigureLayout;
-  /** The buckets so far whose mean over time is not stored, because it would be an estimate. */
+  /** The buckets so far whose mean over time has become an estimate, and is not stored. */
   estimated: BucketSpan | undefined;
 
   constructor(configured: readonly string[], private readonly change: RollupChange) {
@@ -143,7 +143,10 @@ export class ChangedRows {
   cellsOf(row: RollupRow, stored: readonly unknown[]): (number | null)[] | undefined {
     const { layout, change: { replace, correction } } = this;
     const { bucket, figures, others = [] } = row;
-    const all = readFigures(stored, layout).map((old, i) => {
+    const olds = readFigures(stored, layout);
+    // An estimate is reported once, since a repair that has failed would fail again.
+    const wasExact = olds.map((old, i) => layout.hasHeld[i] && !old?.isEstimate);
+    const all = olds.map((old, i) => {
       const own = figures[i];
       if (correction === "hold") return reheld(old, own);
       if (correction === "refill") return refilled(old, own);
@@ -151,7 +154,7 @@ export class ChangedRows {
       if (correction === "complete") return completed(old, own, others[i]);
       return replace ? own : merged(old, own);
     });
-    if (all.some((each, i) => each?.isEstimate && figures[i] && layout.hasHeld[i])) {
+    if (all.some((each, i) => each?.isEstimate && wasExact[i])) {
       this.estimated = widened(this.estimated, bucket);
     }
     return all.some(Boolean) ? figureCells(all, layout) : undefined;

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { postgresqlToSqlite } from "../../../src/storage/migrate/postgresql_to_sqlite.ts";
+import { sqliteToPostgresql } from "../../../src/storage/migrate/sqlite_to_postgresql.ts";
 import {
   assertLateRowsAreRepaired,
   assertMeansAreDirectSums,
@@ -9,6 +11,7 @@ import {
   releasedRollup,
   T0,
 } from "../../ingest/means.ts";
+import { openDatabase } from "../../support/database.ts";
 import { serverOfFile, targetOf } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
@@ -78,4 +81,25 @@ Deno.test("a rollup that grows beyond 90 values, and then wide, gives estimates"
     assert.deepEqual(await heldIn(opened.provider, `of/${length}`), held);
   }
   assert.deepEqual(opened.lines, []);
+});
+
+Deno.test("a migration carries the means, and takes a rollup that lacks their column", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS] });
+  await heldIn(opened.provider, "a");
+  await opened.provider.close();
+  const path = `${server.folder}/means.db`;
+  const stamp = { revision: "0123456789abcdef", now: 1n };
+  const report = { progress() {}, copied() {}, note: assert.fail };
+  await postgresqlToSqlite(path, targetOf(server.url, opened.schema), stamp, report);
+  for (const held of [60, null]) {
+    const schema = server.schema();
+    await sqliteToPostgresql(path, targetOf(server.url, schema), stamp, report);
+    assert.deepEqual([...await server.sql(schema, "SELECT power_avg, power_held FROM hourly")], [[
+      40,
+      held,
+    ]]);
+    if (held === null) break;
+    using database = openDatabase(path);
+    database.exec("ALTER TABLE hourly DROP COLUMN power_held");
+  }
 });
