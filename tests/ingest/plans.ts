@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { queriedColumn } from "../../src/ingest/queries/document_keys.ts";
 import { TableQueries } from "../../src/ingest/queries/queries.ts";
-import { isIncrease } from "../../src/ingest/queries/counters/kinds.ts";
-import { FIGURES } from "../../src/ingest/queries/query.ts";
+import { USUAL_FIGURES } from "../../src/ingest/queries/query.ts";
 import { EVERY_ROW, removeAll } from "../../src/ingest/maintenance/removal.ts";
 import { KeptRollup } from "../../src/ingest/rollups/rollup.ts";
 import { Zone } from "../../src/platform/time/buckets.ts";
@@ -152,7 +151,7 @@ export async function assertPlotsEqualRows(provider, scan, runs) {
           keys: columns.size === 0 ? [queriedColumn("value")] : [],
           every: "1h",
           zone: new Zone("UTC"),
-          figures: FIGURES.filter((figure) => !isIncrease(figure)),
+          figures: [...USUAL_FIGURES, "sum"],
         }, () => {});
         sources.add(answer.source);
         const found = (await Array.fromAsync(answer.batches)).flat();
