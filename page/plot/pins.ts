@@ -56,8 +56,8 @@ function editPin(pin: string): void {
 }
 
 /** Who may save describes the value for everyone, and can still name the pin. */
-function describePin(pin: string, all: readonly (SourceData | undefined)[]): void {
-  if (!maySave() || !all.some(Boolean)) return editPin(pin);
+function describePin(pin: string): void {
+  if (!maySave()) return editPin(pin);
   const { plot, ...labels } = readPin(pin);
   const onNewKind = (index: number) => {
     const source = { ...plot.sources[index], kind: undefined, figure: undefined };
@@ -65,7 +65,7 @@ function describePin(pin: string, all: readonly (SourceData | undefined)[]): voi
     replacePin(pin, linkTo({ ...plot, sources }, labels), "The pin was saved.");
   };
   const beside = h("button", { type: "button", onclick: () => editPin(pin) }, "Only this pin");
-  describeValues(plot.sources, all, { onNewKind, beside, units: labels.units });
+  describeValues(plot, pin, { onNewKind, beside, units: labels.units });
 }
 
 export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
@@ -85,7 +85,7 @@ export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotL
   return h("button", { key: "pin", disabled, onclick }, isPinned ? "Unpin" : "Pin");
 }
 
-function pinnedPlot(pin: string, buttons: (describe: () => void) => Content): Content {
+function pinnedPlot(pin: string, buttons: Content): Content {
   const { plot, name, units } = readPin(pin);
   const feeds = plot.sources.map((_, index) => sourceFeed(plot, index, pin));
   const all = feeds.map(({ body }) => body);
@@ -114,7 +114,7 @@ function pinnedPlot(pin: string, buttons: (describe: () => void) => Content): Co
         name || (isNamedByTopics ? places : [fields, h("span.quiet", null, ` ${places}`)]),
       ),
       h("span", null, range),
-      buttons(() => describePin(pin, all)),
+      buttons,
     ),
     plotBody(plot, feeds, { size: "pin", units }),
     notes({ notes: feeds.flatMap(({ body }) => body?.notes ?? []) }),
@@ -142,11 +142,11 @@ export function pinnedPlots(): Content {
   };
   const button = (label: string, sign: string, onclick: () => void) =>
     h("button.plain", { "aria-label": label, title: label, onclick }, sign);
-  const buttons = (pin: string, i: number, describe: () => void) =>
+  const buttons = (pin: string, i: number) =>
     linked.length === 0 && [
       i > 0 && button("Move forward", "‹", () =>
         storePins(pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved.")),
-      button("Name and unit", "✎", describe),
+      button("Name and unit", "✎", () => describePin(pin)),
       button("Unpin", "×", () => storePins(pins.toSpliced(i, 1), "The plot was unpinned.")),
     ];
   return pins.length > 0 && h(
@@ -167,7 +167,7 @@ export function pinnedPlots(): Content {
     h(
       "div.pins",
       null,
-      pins.map((pin, i) => pinnedPlot(pin, (describe) => buttons(pin, i, describe))),
+      pins.map((pin, i) => pinnedPlot(pin, buttons(pin, i))),
     ),
   );
 }

@@ -53,17 +53,16 @@ function kindChoice(plot: Plot, index: number, data: SourceData | undefined): Co
   );
 }
 
-function pencil(plot: Plot, all: readonly (SourceData | undefined)[]): Content {
+function pencil(plot: Plot): Content {
   const onNewKind = (index: number) =>
     changeSource(plot, index, { kind: undefined, figure: undefined });
-  const onclick = () => describeValues(plot.sources, all, { onNewKind });
+  const onclick = () => describeValues(plot, "", { onNewKind });
   const label = "Name and unit";
-  return all.some(Boolean) &&
-    h(
-      "button",
-      { key: "describe", id: "describe", "aria-label": label, title: label, onclick },
-      "✎",
-    );
+  return h(
+    "button",
+    { key: "describe", id: "describe", "aria-label": label, title: label, onclick },
+    "✎",
+  );
 }
 
 function addedValue(plot: Plot, index: number, data: SourceData | undefined): Content {
@@ -139,7 +138,7 @@ export function plotSectionOf(
         "div.ranges.fields",
         null,
         kindChoice(plot, 0, data),
-        pencil(plot, feeds.map(({ body }) => body)),
+        data && pencil(plot),
         per &&
           Object.keys(PERIODS).map((each) =>
             h("button", {

@@ -17,7 +17,8 @@ import { unusedName } from "../views/rule_name.ts";
 import { SilenceChoice, whyNoSilence } from "../views/silence_offer.ts";
 import { offeredValues } from "../views/state_values.ts";
 import { fieldOf, type KnownValues, knownValues, subjectOfTrace, unitOf } from "./described.ts";
-import type { PlotSource } from "./plot.ts";
+import { sourceFeed } from "./panel.ts";
+import type { Plot, PlotSource } from "./plot.ts";
 import { NO_STATE, type SourceData, type Trace } from "./traces.ts";
 import {
   compareScopes,
@@ -236,7 +237,7 @@ function editValue(
   const names = lines.map((
     { trace, data },
     i,
-  ) => [`${i}`, `${data.field} of ${trace?.name ?? "any"}`]);
+  ) => [`${i}`, trace ? `${data.field} of ${trace.name}` : data.field]);
   showEditForm("Name and unit", () => {
     const { line, draft, entries, values, topic, silence } = edited;
     const { data, trace, index } = line;
@@ -274,33 +275,23 @@ function editValue(
   });
 }
 
-/** Opens the dialog for the sources that have been read. */
-export function describeValues(
-  sources: readonly PlotSource[],
-  all: readonly (SourceData | undefined)[],
-  options: ValueFormOptions,
-): void {
-  const lines = sources.flatMap((source, index): DescribedLine[] => {
-    const data = all[index];
+/**
+ * Opens the dialog for the sources that have been read.
+ * @param id as for `sourceFeed`
+ */
+export function describeValues(plot: Plot, id: string, options: ValueFormOptions): void {
+  const lines = plot.sources.flatMap((source, index): DescribedLine[] => {
+    const { body: data } = sourceFeed(plot, index, id);
     if (data === undefined) return [];
-    return (data.traces.length > 0 ? data.traces : [undefined]).map((trace) => ({
-      source,
-      index,
-      data,
-      trace,
-    }));
+    const traces = data.traces.length > 0 ? data.traces : [undefined];
+    return traces.map((trace) => ({ source, index, data, trace }));
   });
-  if (maySave()) return editValue(lines, options);
+  if (maySave() && lines.length > 0) return editValue(lines, options);
+  const why = maySave()
+    ? "The plot has not been read yet."
+    : ["The list ", code("values"), " of the configuration gives a value its name and unit."];
   showDetails("Name and unit", () => ({
-    more: [
-      h(
-        "p",
-        null,
-        "The list ",
-        code("values"),
-        " of the configuration gives a value its name and unit.",
-      ),
-      howToGetSave(),
-    ],
+    more: [h("p", null, why), howToGetSave()],
+    buttons: options.beside,
   }));
 }

@@ -93,3 +93,20 @@ export const PICKED_STATES: readonly Exception[] = [
     ]],
   },
 ];
+
+export const RANGE_OF_A_RULE: Exception = {
+  file: "interop/page_saving_test.ts",
+  reason: "a test that forbids additions",
+  detail: "The alert's form also offers a range.",
+  replace: [[`"dialog option"`, `"dialog option:not([value=outside])"`]],
+};
+
+export const NAME_OF_A_PIN: Exception = {
+  file: "interop/page_week_test.ts",
+  reason: "the page's wording or layout",
+  detail: "The pencil describes the value for everyone, and has a button for the pin alone.",
+  replace: [[
+    "[aria-label='Name and unit']`);",
+    "[aria-label='Name and unit']`);\nawait press(\"Only this pin\");",
+  ]],
+};

@@ -5,7 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
-import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS } from "./page_wording.ts";
+import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, NAME_OF_A_PIN } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_0AE012C6: Release = {
@@ -23,5 +23,6 @@ export const RELEASE_0AE012C6: Release = {
     SLOW_START,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
+    NAME_OF_A_PIN,
   ],
 };

@@ -9,7 +9,13 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, PICKED_STATES } from "./page_wording.ts";
+import {
+  FOLDED_YAML,
+  FOLDED_YAML_OF_SENSORS,
+  NAME_OF_A_PIN,
+  PICKED_STATES,
+  RANGE_OF_A_RULE,
+} from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_1C7A1F63: Release = {
@@ -53,5 +59,7 @@ export const RELEASE_1C7A1F63: Release = {
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     withHistory("interop/postgresql/resends_test.ts", "../../compat/release.ts"),
+    NAME_OF_A_PIN,
+    RANGE_OF_A_RULE,
   ],
 };

@@ -10,7 +10,7 @@ import {
   withVersion,
 } from "./later_releases.ts";
 import type { Exception, Replacement } from "./exception.ts";
-import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS } from "./page_wording.ts";
+import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, NAME_OF_A_PIN } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 /** The test asks as before that an outdated NDEATH is ignored. */
@@ -77,5 +77,6 @@ export const RELEASE_391B364C: Release = {
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     STARTED_FROM_SOURCE,
+    NAME_OF_A_PIN,
   ],
 };

@@ -9,7 +9,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { PRESELECTED_TOPIC } from "./page_wording.ts";
+import { NAME_OF_A_PIN, PRESELECTED_TOPIC, RANGE_OF_A_RULE } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 /** The release's tests have these changes already. */
@@ -38,5 +38,7 @@ export const RELEASE_FD7531D2: Release = {
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     withHistory("interop/postgresql/resends_test.ts", "../../compat/release.ts"),
     withHistory("operations/saved/upgrade.ts", "../../compat/release.ts"),
+    NAME_OF_A_PIN,
+    RANGE_OF_A_RULE,
   ],
 };

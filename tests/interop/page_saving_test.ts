@@ -72,7 +72,11 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await subscribed(subscriber, "$SYS/alerts/#");
     await browser.click("#add-alert");
     await browser.until("dialog label", "^Alert when battery/512/Soc");
-    assert.deepEqual(await browser.texts("dialog option"), ["is above", "is below", "equals"]);
+    assert.deepEqual(await browser.texts("dialog option:not([value=outside])"), [
+      "is above",
+      "is below",
+      "equals",
+    ]);
     await browser.choose("dialog [name=condition]", "below");
     await browser.fill("dialog [name=limit]", "20");
     await browser.fill("dialog [name=for]", "soon");
@@ -251,7 +255,11 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
       await browser.go(`${url}#tables?table=zigbee&topic=zigbee2mqtt/hall`);
       await browser.click("#add-alert");
       await browser.until("#rule-note", "no alert on silence here, because Zigbee2MQTT");
-      assert.deepEqual(await browser.texts("dialog option"), ["is above", "is below", "equals"]);
+      assert.deepEqual(await browser.texts("dialog option:not([value=outside])"), [
+        "is above",
+        "is below",
+        "equals",
+      ]);
       await browser.press("Escape");
       await send("cellar/freezer", { temperature: -18 });
       await browser.go(url + placeOf("cellar/freezer"));

@@ -355,6 +355,7 @@ Deno.test("the week's questions are answered on the page", async (t) => {
       ]];
       for (const [i, texts] of names.entries()) {
         await browser.click(`.pin:nth-child(${i + 1}) [aria-label='Name and unit']`);
+        await press("Only this pin");
         for (const [n, text] of texts.entries()) {
           await browser.fill(`dialog input >> nth=${n}`, text);
         }
