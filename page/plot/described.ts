@@ -21,7 +21,7 @@ import {
   type TracePoint,
   withoutRepeats,
 } from "./traces.ts";
-import { type PlottedTable, plottedTable, SELDOM } from "./watchers.ts";
+import { fieldOf, type PlottedTable, plottedTable, SELDOM } from "./watchers.ts";
 
 /** What is described of a table or of a topic. */
 export interface KnownValues {
@@ -54,11 +54,6 @@ export function knownValues({ table, topic = "", source }: Omit<PlotSource, "fie
     known.set(body, { descriptions: new Descriptions(values), table: ofTable?.table });
   }
   return known.get(body);
-}
-
-/** Returns the field that a column stores. In a table without columns, the two are the same. */
-export function fieldOf(table: TableRow | undefined, column: string): string {
-  return table?.columns.find(({ name }) => name === column)?.path?.join(".") ?? column;
 }
 
 /** Returns what a table stores of a filter. A Sparkplug sender goes by the topic of its data. */

@@ -16,7 +16,7 @@ import { removeValue, savedEntry } from "../views/saved_values.ts";
 import { unusedName } from "../views/rule_name.ts";
 import { SilenceChoice, whyNoSilence } from "../views/silence_offer.ts";
 import { offeredValues } from "../views/state_values.ts";
-import { fieldOf, type KnownValues, knownValues, subjectOfTrace, unitOf } from "./described.ts";
+import { type KnownValues, knownValues, subjectOfTrace, unitOf } from "./described.ts";
 import { sourceFeed } from "./panel.ts";
 import type { Plot, PlotSource } from "./plot.ts";
 import { NO_STATE, type SourceData, type Trace } from "./traces.ts";
@@ -30,7 +30,7 @@ import {
   type ValueDraft,
 } from "./value_draft.ts";
 import { valuePreview } from "./value_preview.ts";
-import { watchersOf } from "./watchers.ts";
+import { fieldOf, watchersOf } from "./watchers.ts";
 
 /** A state with more values than this gets fields for its newest. */
 const MOST_LABELS = 12;
@@ -116,7 +116,7 @@ class EditedLine {
   silenceRule(): SavedRule | undefined {
     const { draft: { topic, by, lowest, highest }, values: { table }, source } = this;
     const isWatched = watchersOf(source).some((rule) =>
-      rule.is_silence && rule.column === source.field
+      rule.is_silence && rule.column !== undefined
     );
     if (!table || source.source || isWatched || (lowest + highest).trim() === "") return undefined;
     return {

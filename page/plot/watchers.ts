@@ -36,11 +36,17 @@ export function plottedTable(name: string): Feed<unknown> & { readonly table?: P
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
 }
 
-/** Returns the rules on the source's column, and those on the silence of its devices. */
+/** Returns the field that a column stores. In a table without columns, the two are the same. */
+export function fieldOf(table: TableRow | undefined, column: string): string {
+  return table?.columns.find(({ name }) => name === column)?.path?.join(".") ?? column;
+}
+
+/** Returns the rules on the source's value, and those on the silence of its devices. */
 export function watchersOf({ table, topic = "#", field, is }: PlotSource): Watcher[] {
-  const rules = table === undefined ? [] : plottedTable(table).table?.rules ?? [];
-  return rules.filter((rule) =>
-    (rule.column ?? field) === field &&
+  const known = table === undefined ? undefined : plottedTable(table).table;
+  // A single value is stored in two columns.
+  return (known?.rules ?? []).filter((rule) =>
+    fieldOf(known, rule.column ?? field) === fieldOf(known, field) &&
     (rule.topic === undefined || intersects(describedTopic(rule.topic), describedTopic(topic))) &&
     (is === undefined || rule.devices?.includes(is) !== false)
   );
