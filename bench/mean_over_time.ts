@@ -29,19 +29,21 @@ const VERSIONS = [
   { commit: "HEAD", figures: "count,sum,min,max,last,held,first_at,last_at" },
 ];
 
-const routes = Array.from(
-  { length: TABLES },
-  (_, i) =>
-    `- {filter: t${i}/+, table: t${i}, columns: {${
-      VALUES.map((name) => `${name}: REAL`).join(", ")
-    }}, ` +
-    `rollups: [{table: t${i}_hourly, every: 1h, by: [_topic], values: [${VALUES.join(", ")}]}]}`,
-);
+/** A daily rollup has only the humidity, so that a year of power is read from the hours. */
+const routes = Array.from({ length: TABLES }, (_, i) => ({
+  filter: `t${i}/+`,
+  table: `t${i}`,
+  columns: Object.fromEntries(VALUES.map((name) => [name, "REAL"])),
+  rollups: [
+    { table: `t${i}_hourly`, every: "1h", by: ["_topic"], values: VALUES },
+    { table: `t${i}_daily`, every: "1d", by: ["_topic"], values: ["humidity"] },
+  ],
+}));
 
 /** Starts a site whose first table has a year of three readings an hour from each device. */
 async function siteOf({ commit, figures }, isPostgresql: boolean, stack: AsyncDisposableStack) {
   const server = isPostgresql ? stack.use(await PostgresServer.start()) : undefined;
-  const config = { url: server?.url, ingest: `routes:\n${routes.join("\n")}` };
+  const config = { url: server?.url, ingest: `routes: ${JSON.stringify(routes)}` };
   const plant = stack.use(
     await IngestPlant.start(config, undefined, () => releasedCommand(commit)),
   );
@@ -58,7 +60,8 @@ async function siteOf({ commit, figures }, isPostgresql: boolean, stack: AsyncDi
     SELECT 't0/d' || (i % ${DEVICES}), ${Date.now() - HOURS * HOUR} + i * ${HOUR / 3 / DEVICES},
       ${doc}${server ? `, ${cells}` : ""} FROM n`);
   await plant.broker.startAgain();
-  const counted = () => first("SELECT max(up_to) FROM saguin_rollups");
+  const counted = () =>
+    first("SELECT min(up_to) FROM saguin_rollups WHERE name IN ('t0_hourly', 't0_daily')");
   await until("the rollup", async () => await counted() === rows, 600_000, 500);
   await server?.sql("saguin", "ANALYZE");
   const bytes = await first(
@@ -89,7 +92,7 @@ async function storing({ plant: { broker } }): Promise<number> {
 /** Returns the milliseconds until the answer is parsed. */
 const plotting = (range: string, source: string) => async ({ plant, figures }) => {
   const began = performance.now();
-  const answer = await plant.ask(`series?${range}&by=_topic&values=power&figures=${figures}`, "t0");
+  const answer = await plant.ask(`series?${range}&by=_topic&figures=${figures}`, "t0");
   assert.equal(answer.source, source);
   return performance.now() - began;
 };
@@ -101,18 +104,15 @@ for (const provider of only.split(",")) {
   for (const version of VERSIONS) sites.push(await siteOf(version, provider !== "sqlite", stack));
   const medians = async (rounds: number, run) =>
     (await alternating<unknown, number>(rounds, sites, run)).map(median);
+  const plots = (query: string, source: string) => medians(5 * ROUNDS, plotting(query, source));
+  const year = "from=-365d&every=1d&values=";
+  const month = "from=-30d&every=6h&values=power&battery.gte=0";
   const lines = [
-    ["Kilobytes of a year's rollup", sites.map(({ bytes }) => bytes / 1_000), 1.15],
-    [
-      "Milliseconds for a year's plot",
-      await medians(5 * ROUNDS, plotting("from=-365d&every=1d", "t0_hourly")),
-      1.2,
-    ],
-    [
-      "Milliseconds for a month's plot from rows",
-      await medians(5 * ROUNDS, plotting("from=-30d&every=6h&battery.gte=0", "t0")),
-    ],
-    ["Processor microseconds a message", await medians(ROUNDS, storing), 1.1],
+    ["A year's hourly rollup, kB", sites.map(({ bytes }) => bytes / 1_000), 1.15],
+    ["A year's plot from hours, ms", await plots(`${year}power`, "t0_hourly"), 1.2],
+    ["A year's plot from days, ms", await plots(`${year}humidity`, "t0_daily"), 1.2],
+    ["A month's plot from rows, ms", await plots(month, "t0")],
+    ["Processor time a message, µs", await medians(ROUNDS, storing), 1.1],
   ] as const;
   for (const [name, [before, now], bound] of lines) {
     const cells = [provider, name, whole(before), whole(now), (now / before).toFixed(2), bound];
