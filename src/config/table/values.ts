@@ -51,7 +51,7 @@ export const VALUE_KEYS = [
   {
     path: "values.labels",
     kind: { of: "pairs", fault: (_, label) => name.fault(label), isPublic: () => true },
-    doc: "The words for raw values, such as `{true: closed, false: open}`.",
+    doc: "The words for raw values, such as `true: closed`.",
   },
   {
     path: "values.plausible",
