@@ -95,11 +95,17 @@ export class AlertHistory {
   }
 
   #evictedBy(added: EndedAlert): HistoryEntry | undefined {
-    const ofRule = this.#entries.filter(({ alert }) => alert.rule === added.rule);
-    const ofAlert = ofRule.filter(({ alert }) => isSame(alert, added));
-    if (ofAlert.length >= MOST.ofAlert) return ofAlert[0];
+    let [ofRule, ofAlert] = [0, 0];
+    for (const { alert } of this.#entries) {
+      if (alert.rule !== added.rule) continue;
+      ofRule++;
+      if (isSame(alert, added)) ofAlert++;
+    }
+    const oldest = (isMeant: (alert: EndedAlert) => boolean) =>
+      this.#entries.find(({ alert }) => alert.rule === added.rule && isMeant(alert));
+    if (ofAlert >= MOST.ofAlert) return oldest((alert) => isSame(alert, added));
     // The alert that counts others tells how large a storm was, and so it outlasts them.
-    if (ofRule.length >= MOST.ofRule) return ofRule.find(({ alert }) => alert.topic !== "");
+    if (ofRule >= MOST.ofRule) return oldest(({ topic }) => topic !== "");
     return this.#freeKeys.size === 0 ? this.#entries[0] : undefined;
   }
 

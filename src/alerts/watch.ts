@@ -79,6 +79,8 @@ export class RuleWatch {
   paused = false;
   /** The running time at which an alert last flapped. */
   flappedAt = -Infinity;
+  /** The table and the columns that the rule watches. */
+  columns: ReturnType<typeof columnsOfSubject>;
   readonly #announced = new Set<WatchedDevice>();
   /** The devices whose announcement, or whose resolution, has to wait. */
   readonly #waiting = new Set<WatchedDevice>();
@@ -94,6 +96,7 @@ export class RuleWatch {
     public terms: WatchTerms,
     private readonly deps: WatchDependencies,
   ) {
+    this.columns = columnsOfSubject(terms.subjects[0]);
     this.#others = this.#made(OTHERS);
     this.#othersAlert = new OthersAlert(this.#others, this.#outage);
     this.#mutes = new Mutes(deps.time);
@@ -102,10 +105,6 @@ export class RuleWatch {
   /** The number of active alerts, announced or not. */
   get active(): number {
     return this.#announced.size + this.#unannounced;
-  }
-
-  get columns() {
-    return columnsOfSubject(this.terms.subjects[0]);
   }
 
   get #unannounced(): number {
@@ -146,6 +145,7 @@ export class RuleWatch {
   configure(terms: WatchTerms): void {
     const before = this.terms;
     this.terms = terms;
+    this.columns = columnsOfSubject(terms.subjects[0]);
     this.#dueAt = 0;
     const periods = ["forMs", "keepFiringForMs", "silentForMs"] as const;
     if (periods.some((key) => terms[key] !== before[key])) this.flappedAt = -Infinity;
@@ -259,8 +259,9 @@ export class RuleWatch {
     device.changedAtOrigin = origin;
     device.holds = holds;
     if (!holds && !device.active) this.#outage.leave(device);
-    this.note(device);
+    const wasActive = device.active;
     this.#advance(device, at);
+    if (device.active === wasActive) this.note(device);
   }
 
   /** Keeps a device's period from running out, or lets it again. */
