@@ -195,10 +195,11 @@ export function selected(table: TableRow, { topic, by, is, time }: PlotSource): 
   const rolled = [...texts, ...table.columns.filter(isNumber)]
     .filter(({ name, level }) => !level && table.rollups[0]?.by.includes(name));
   const usual = rolled.length > 0 ? rolled : tagColumns(texts);
+  // In a table without columns for its payloads, a rule's `by` is a key.
+  const named = table.columns.every(({ level }) => level) && by ? [{ name: by }] : table.columns;
   const items =
-    (by !== undefined && by !== usual[0]?.name
-      ? table.columns.filter(({ name }) => name === by)
-      : usual).map(({ name }) => name);
+    (by !== undefined && by !== usual[0]?.name ? named.filter(({ name }) => name === by) : usual)
+      .map(({ name }) => name);
   const bySender = joinsSenders(table, topic);
   const selection = { topic, ...items[0] && { [`${items[0]}.eq`]: is } };
   const single = items.length === 0 ? singleOf(table) : undefined;

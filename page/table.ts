@@ -26,6 +26,8 @@ export interface List<Row> {
   /** The route of the rows. A route that begins with `/api/` belongs to the management API. */
   readonly route: string;
   readonly query?: Query;
+  /** The size of a page, for a list that folds its rows. It is read less often. */
+  readonly foldedRows?: number;
   readonly about?: string;
   readonly columns: readonly Column<Row>[];
   /** Identifies a row. */
@@ -135,10 +137,11 @@ function setListing(id: string, name: string, value: string | number): void {
 }
 
 /** Polls one page of a list. An answer of the management API is converted to the same form. */
-export function pageOf<Row>({ id, route, query }: List<Row>): Feed<ListPage<Row>> {
+export function pageOf<Row>({ id, route, query, foldedRows }: List<Row>): Feed<ListPage<Row>> {
   const settings = settingsOf(id);
   if (!route.startsWith("/api/")) {
-    return feed(withQuery(route, query), withQuery(route, { ...query, ...settings }));
+    const asked = { ...query, ...settings, page_size: foldedRows ?? settings.page_size };
+    return feed(withQuery(route, query), withQuery(route, asked), { everyMs: foldedRows && 5_000 });
   }
   const { filter: name, sort, page = 1, page_size } = settings;
   const order = {

@@ -45,20 +45,21 @@ function unmute(alert: Alert, more: Pick<Action, "label" | "body" | "question">)
 const SILENCE =
   "Until the mute ends, phones hear nothing, and neither do programs that act on alerts.";
 
-export function muteButton(alert: Alert): Content {
+export function muteButtons(alert: Alert): Content[] {
   const { rule, title, topic, by, table, muted_until } = alert;
-  if (topic === "") return undefined;
+  if (topic === "") return [];
   const body = { rule, topic, by };
   const what = table ? `“${title ?? rule}” for ${deviceOf(alert)}` : `the broker's alert ${topic}`;
-  return muted_until
-    ? unmute(alert, { label: "Unmute", body, question: `Unmute ${what}?` })
-    : mute(alert, {
-      label: "Mute",
+  return [
+    mute(alert, {
+      label: muted_until ? "Change" : "Mute",
       body,
-      question: `Mute ${what}?`,
+      question: `Mute ${what}${muted_until ? " anew, from now" : ""}?`,
       consequence: `${SILENCE} Then one message says whether it is resolved, or still fires. ` +
         `The page keeps showing it, and other ${table ? "devices" : "problems"} are not muted.`,
-    });
+    }),
+    muted_until && unmute(alert, { label: "Unmute", body, question: `Unmute ${what}?` }),
+  ];
 }
 
 export function ruleButtons({ rule, firing, muted = 0, first }: FiringRule): Content[] {
@@ -70,12 +71,14 @@ export function ruleButtons({ rule, firing, muted = 0, first }: FiringRule): Con
       body: { rule },
       question: `Unmute all alerts of ${name}?`,
     }),
-    muted < firing && mute(first, {
-      label: "Mute all",
+    mute(first, {
+      label: muted < firing ? "Mute all" : "Change",
       body: { rule },
       question: `Mute all ${some(firing, "alert")} of ${name}?`,
-      consequence: `${SILENCE} Then one message counts those that still fire. ` +
-        "The page keeps showing them, and an alert that begins later is not muted.",
+      consequence:
+        `${SILENCE} Then each resolved alert gets its message, and one counts those that still fire. ` +
+        "The page keeps showing them, and an alert that begins later is not muted." +
+        (muted > 0 ? " This replaces their present mutes." : ""),
     }),
   ];
 }

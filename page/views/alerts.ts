@@ -6,7 +6,7 @@ import { DAY_MS, type PlotRange } from "../plot/plot.ts";
 import { statusFeed } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
-import { dismissButton, muteButton, ruleButtons, ruleNameOf } from "./alert_buttons.ts";
+import { dismissButton, muteButtons, ruleButtons, ruleNameOf } from "./alert_buttons.ts";
 import { foldedLine, linkedLine } from "./lines.ts";
 import { problemOfAlert, remedyLink } from "./remedies.ts";
 
@@ -77,12 +77,13 @@ function alertLine(alert: Alert): Content {
   const from = ageMs < DAY_MS / 2 ? "-24h" : ageMs < 6 * DAY_MS ? "-7d" : "-30d";
   return linkedLine(JSON.stringify([rule, topic, by]), alertLink(alert, { from }), {
     badge: firingBadge(muted !== undefined),
-    text,
+    // The text is that of the last message, which may tell of an earlier mute.
+    text: text.replace(/ The mute has ended.*$/, ""),
     details: [
       ["began ", ago(since), muted && ` · ${muted}`],
       muted && h("span", { class: holds ? "bad" : "good" }, `Now: ${text_now}`),
     ],
-    buttons: [dismissButton(alert), muteButton(alert)],
+    buttons: [dismissButton(alert), ...muteButtons(alert)],
   });
 }
 
@@ -102,7 +103,11 @@ function ruleLine(each: FiringRule): Content {
   return foldedLine(rule, {
     badge: firingBadge(muted >= firing),
     text: `${some(firing, "alert")} of ${ruleNameOf(first)}`,
-    details: [[newest, muted > 0 && ` · ${muted < firing ? exact(muted) : "all"} muted`]],
+    details: [[
+      newest,
+      muted > 0 &&
+      ` · ${muted < firing ? `${exact(muted)} muted` : `all ${mutedUntil(first) ?? "muted"}`}`,
+    ]],
     // The overview lists only a part of the broker's own alerts here.
     buttons: first.table === undefined && each.listed ? [] : ruleButtons(each),
   }, () => linesOfRule(each));

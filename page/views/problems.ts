@@ -5,7 +5,7 @@ import { type Content, h } from "../dom.ts";
 import { type Problem, statusFeed } from "../plots.ts";
 import { state } from "../state.ts";
 import { ago, badge } from "../table.ts";
-import { muteButton } from "./alert_buttons.ts";
+import { muteButtons } from "./alert_buttons.ts";
 import {
   type Alert,
   alertsFeed,
@@ -57,7 +57,7 @@ function problemLine(problem: Problem): Content {
     buttons: [
       kind === "edits_file" && copyButtons(),
       kind === "delayed_deletion" && deleteNowButton(problem),
-      alert && muteButton(alert),
+      ...alert ? muteButtons(alert) : [],
     ],
   });
 }

@@ -11,6 +11,8 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { errorText } from "../platform/log/log.ts";
 import { memory } from "../platform/memory/account.ts";
+import { toMilliseconds } from "../platform/time/clock.ts";
+import type { ClockStep } from "../platform/time/stepping_clock.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { ALERTS, matches } from "../topics/filter.ts";
@@ -321,6 +323,13 @@ export class Alerts {
       if (hasLasted || events.has(topic)) watch.fireNow(device);
     }
     this.journal.flush();
+  }
+
+  /** Moves the times of this run, as storage does with those of the rows. */
+  followStep({ from, by }: ClockStep): void {
+    const [fromMs, byMs] = [from, by].map(toMilliseconds);
+    const corrected = (ms: number) => ms < fromMs ? ms : ms + byMs;
+    for (const each of [this.history, ...this.watches]) each.followStep(corrected);
   }
 
   /** @param namesClients false if the broker's own alerts must name no topic and no client id */

@@ -42,6 +42,7 @@ interface HistoryEntry {
   readonly alert: EndedAlert;
   /** The running time at which it was added, if that was in this run. */
   readonly addedAt?: number;
+  readonly beganInThisRun?: boolean;
 }
 
 /** Keeps the alerts that have ended. A new entry takes over the note of the one that it evicts. */
@@ -79,14 +80,14 @@ export class AlertHistory {
   }
 
   /** @param stateKey that of the note which says that the alert has ended */
-  add(alert: EndedAlert, stateKey: string): void {
+  add(alert: EndedAlert, stateKey: string, beganInThisRun: boolean): void {
     const number = (this.#entries.at(-1)?.number ?? 0) + 1;
     const evicted = this.#evictedBy(alert);
     if (evicted) this.#entries.splice(this.#entries.indexOf(evicted), 1);
     const key = evicted?.key ?? this.#freeKeys.values().next().value!;
     this.#freeKeys.delete(key);
     const addedAt = this.time.running();
-    this.#entries.push({ key, number, alert, addedAt });
+    this.#entries.push({ key, number, alert, addedAt, beganInThisRun });
     // In a storm most entries are evicted at once, so only those that last until a tick are written.
     // A kill before that leaves earlier ones of the same storm in their places.
     const isStorm = evicted?.alert.rule === alert.rule && !isSame(evicted.alert, alert) &&
@@ -107,6 +108,18 @@ export class AlertHistory {
     // The alert that counts others tells how large a storm was, and so it outlasts them.
     if (ofRule >= MOST.ofRule) return oldest(({ topic }) => topic !== "");
     return this.#freeKeys.size === 0 ? this.#entries[0] : undefined;
+  }
+
+  /** @param corrected gives a time of this run as it is after a step of the clock */
+  followStep(corrected: (ms: number) => number): void {
+    this.#entries = this.#entries.map((entry) => {
+      const { key, number, alert, addedAt, beganInThisRun } = entry;
+      const until = addedAt === undefined ? alert.until : corrected(alert.until);
+      if (until === alert.until) return entry;
+      const since = Math.min(until, beganInThisRun ? corrected(alert.since) : alert.since);
+      this.journal.noteBeside(undefined, key, { ...alert, since, until, number });
+      return { ...entry, alert: { ...alert, since, until } };
+    });
   }
 
   forget(isMeant: (alert: EndedAlert) => boolean): void {

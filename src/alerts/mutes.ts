@@ -1,3 +1,4 @@
+import { writeDuration } from "../config/values/units.ts";
 import type { AlertMute, WatchedDevice } from "./device.ts";
 import type { RunningTime } from "./running_time.ts";
 
@@ -11,9 +12,16 @@ export interface MutedAlert {
   readonly since_now: string | undefined;
 }
 
-/** Returns the last sentence of the message that tells of the alerts that outlast their mute. */
-export function endingOf(firing: number): string {
-  return `The mute has ended${firing > 1 ? `, and ${firing} alerts still fire` : ""}`;
+/**
+ * Returns the end of the message that tells of the alerts that outlast their mute.
+ * @param wellForMs the rule's `keep_firing_for`, if only that keeps the message's alert firing
+ */
+export function endingOf(firing: number, wellForMs = 0): string {
+  const count = firing > 1 ? `, and ${firing} alerts still fire` : "";
+  const wait = wellForMs
+    ? `. This alert ends once all has been well for ${writeDuration(wellForMs)}`
+    : "";
+  return `The mute has ended${count}${wait}`;
 }
 
 /** Knows which alerts of a rule are muted, and when each mute is over. It publishes nothing. */

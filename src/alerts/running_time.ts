@@ -42,6 +42,11 @@ export class RunningTime {
     return Math.round(this.clock.monotonic() - this.#origin);
   }
 
+  /** Takes a time of `running`. */
+  isOfThisRun(at: number): boolean {
+    return at >= this.earlier.running;
+  }
+
   /** Like `running`, but it stands still while the broker cannot take messages. */
   listening(): number {
     return this.#isListening ? this.running() - this.#outageMs : this.earlier.listening;

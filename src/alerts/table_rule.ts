@@ -416,9 +416,15 @@ function termsOf(rule: AlertRule): WatchTerms {
     subjects: subjectsOf(rule),
     notesAll: rule.devices !== undefined,
     silentForMs: rule.condition.kind === "silence" ? rule.condition.ms : undefined,
-    sentence: (device, firing) => {
+    sentence: (device, firing, isBrief) => {
       const about = descriptionOf(rule, device.topic, device.by);
-      return sentenceOf(rule, deviceText(device), device.value, firing, about);
+      return sentenceOf(
+        isBrief ? { ...rule, forMs: undefined } : rule,
+        deviceText(device),
+        device.value,
+        firing,
+        about,
+      );
     },
   };
 }

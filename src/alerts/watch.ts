@@ -57,7 +57,8 @@ export interface WatchTerms {
   readonly outageGraceMs?: number;
   /** True if storage is to keep when each device was last heard, which outlasts its rows. */
   readonly notesAll?: boolean;
-  sentence(device: WatchedDevice, firing: boolean): string;
+  /** @param isBrief true if the condition has not held for `forMs` */
+  sentence(device: WatchedDevice, firing: boolean, isBrief?: boolean): string;
   /** Returns the alert's text for those who may see no topics and client ids, if that differs. */
   unnamedText?(device: WatchedDevice): string | undefined;
 }
@@ -127,11 +128,17 @@ export class RuleWatch {
     if (device === undefined || end === undefined) return undefined;
     const count = device === this.#others ? this.#unannounced : undefined;
     const says = count === undefined
-      ? this.terms.sentence(device, device.holds)
+      ? this.#sentenceNow(device)
       : `${count} firing without a message of their own`;
     const holds = device.holds || Boolean(count);
     const since_now = device.active ? new Date(device.since).toISOString() : undefined;
     return { muted_until: new Date(end).toISOString(), holds, text_now: `${says}.`, since_now };
+  }
+
+  /** A muted alert stays firing, so its condition need not have lasted. */
+  #sentenceNow(device: WatchedDevice): string {
+    const isBrief = this.deps.time.running() - device.changedAt < (this.terms.forMs ?? 0);
+    return this.terms.sentence(device, device.holds, isBrief);
   }
 
   firing(): AlertMessage[] {
@@ -325,7 +332,7 @@ export class RuleWatch {
       this.#mutes.end(device);
       if (!device.active || device.announced === undefined) this.#announce(device);
       else if (ofRule) together.push(Object.assign(device, { announcedAt: now }));
-      else this.#remind(device, endingOf(1));
+      else this.#tellOfEnd(device, 1);
       this.note(device);
     }
     if (endsOthers) {
@@ -335,7 +342,13 @@ export class RuleWatch {
       if (others.announced !== undefined) return;
     }
     // The last one speaks for all, so that a kill between two transactions does not repeat the count.
-    if (together.length > 0) this.#remind(together.at(-1)!, endingOf(together.length));
+    if (together.length > 0) this.#tellOfEnd(together.at(-1)!, together.length);
+  }
+
+  #tellOfEnd(device: WatchedDevice, firing: number): void {
+    const wellForMs = device.holds ? 0 : this.terms.keepFiringForMs;
+    const says = `${this.#sentenceNow(device)}. ${endingOf(firing, wellForMs)}`;
+    this.#publish(device, true, device.value ?? null, says);
   }
 
   /** Ends the periods that have run out. Call it every second. */
@@ -369,13 +382,10 @@ export class RuleWatch {
       if (this.deps.journal.waiting >= MOST_WAITING_TO_REPEAT) return;
       // A reminder that falls due while the value is well goes out if the value turns bad again.
       if (!device.holds || device.mute || now - device.announcedAt < intervalMs) continue;
-      this.#remind(device, `The alert has lasted ${roughDuration(now - device.beganAt)}`);
+      const says = this.terms.sentence(device, true);
+      const lasted = roughDuration(now - device.beganAt);
+      this.#publish(device, true, device.value ?? null, `${says}. The alert has lasted ${lasted}`);
     }
-  }
-
-  #remind(device: WatchedDevice, why: string): void {
-    const says = this.terms.sentence(device, device.holds);
-    this.#publish(device, true, device.value ?? null, `${says}. ${why}`);
   }
 
   /** Ends the device's period if it had run out by the running time `at`. */
@@ -410,7 +420,7 @@ export class RuleWatch {
     if (device.flaps >= FLAPPING.times) this.flappedAt = now;
     if (this.#isInGrace(device)) this.#outage.consider(device);
     if (device.announced === undefined) return;
-    device.firedText = this.#textOf(true, this.terms.sentence(device, true));
+    device.firedText = this.#textOf(true, this.#sentenceNow(device));
   }
 
   /** Gives an alert that was announced its entry in the history. The caller must note the device. */
@@ -419,18 +429,32 @@ export class RuleWatch {
     if (text === undefined) return;
     device.firedText = undefined;
     const { name: rule, terms, deps: { time, history } } = this;
-    history?.add({
-      rule,
-      title: terms.title,
-      topic,
-      by,
-      ...this.columns,
-      text,
-      unnamed: terms.unnamedText?.(device),
-      // A silence ends when the broker hears the device, whenever a gateway did.
-      ...timesOf(device, time, ended === "resolved" && !terms.silentForMs, terms.keepFiringForMs),
-      ended,
-    }, this.#keyOf(device));
+    history?.add(
+      {
+        rule,
+        title: terms.title,
+        topic,
+        by,
+        ...this.columns,
+        text,
+        unnamed: terms.unnamedText?.(device),
+        // A silence ends when the broker hears the device, whenever a gateway did.
+        ...timesOf(device, time, ended === "resolved" && !terms.silentForMs, terms.keepFiringForMs),
+        ended,
+      },
+      this.#keyOf(device),
+      time.isOfThisRun(device.beganAt),
+    );
+  }
+
+  /** Corrects when the alerts of this run began. Their messages stay as they were sent. */
+  followStep(corrected: (ms: number) => number): void {
+    for (const device of this.#noted()) {
+      if (isWell(device) || !this.deps.time.isOfThisRun(device.beganAt)) continue;
+      const { since } = device;
+      device.since = corrected(since);
+      if (device.since !== since) this.note(device);
+    }
   }
 
   #isInGrace({ beganAt }: WatchedDevice): boolean {

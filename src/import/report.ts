@@ -152,7 +152,7 @@ export class ImportReport {
       ),
       ...expires
         ? [
-          "The broker deletes what is older when it starts. To keep it, raise retention_period first.",
+          "Once the broker runs, it deletes what is older. To keep it, raise retention_period first.",
         ]
         : [],
     ];

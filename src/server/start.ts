@@ -148,6 +148,7 @@ export async function startBroker(
       (step) => {
         broker.peers.reports.watchClock();
         broker.channelChanges.followStep(step);
+        services.followStep(step);
       },
       () => {
         broker.retention.sweepNow();

@@ -180,3 +180,24 @@ Deno.test("K33 the broker's own alert needs the rights of saving, and names clie
   await site.mute({ ...own, for: "0s" });
   assert.deepEqual((await site.news()).map(({ state }) => state), ["resolved"]);
 });
+
+Deno.test("the message at the end of a mute claims no period that has not passed, and names a wait", async () => {
+  const rule = "warm: {table: radio, value: temp, above: 0, for: 10m, keep_firing_for: 5m}";
+  await using site = await MuteSite.open({ alerts: rules(rule) });
+  const read = (temp) => site.publish(["radio/a", { temp }]);
+  await read(3);
+  await site.news(10 * MINUTE);
+  await site.mute({ rule: "warm", for: "1h" });
+  await read(-1);
+  await site.news(58 * MINUTE);
+  await read(2);
+  assert.equal((await site.answer("alerts")).alerts[0].text_now, "temp of radio/a is 2, above 0.");
+  assert.deepEqual(await site.texts(2 * MINUTE), [
+    "Alert warm: temp of radio/a is 2, above 0. The mute has ended.",
+  ]);
+  await site.mute({ rule: "warm", for: "1m" });
+  await read(-2);
+  assert.deepEqual(await site.texts(MINUTE), [
+    "Alert warm: temp of radio/a is -2. The mute has ended. This alert ends once all has been well for 5m.",
+  ]);
+});

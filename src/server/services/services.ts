@@ -16,6 +16,7 @@ import { critical, type Doubt, doubt, type Problem } from "../../platform/proble
 import type { Provider } from "../../storage/contract.ts";
 import { KNOWN_GATEWAY } from "../../storage/notes/bridge_kinds.ts";
 import { VERSION } from "../../version.ts";
+import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import { AlertsSwitch } from "./alerts_switch.ts";
 import type { AmqpService } from "./amqp.ts";
 import type { BackupService } from "./backups.ts";
@@ -110,6 +111,10 @@ export class Services {
     if (configuration.standby) await loadLoginSources(configuration);
     const features = await loadFeatures(configuration, identities, context, spawn);
     return new Services(configuration, context, mqtt, identities, features);
+  }
+
+  followStep(step: ClockStep): void {
+    this.#alerts.service?.alerts.followStep(step);
   }
 
   reloadParts(): ReloadParts {
