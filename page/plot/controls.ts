@@ -2,7 +2,8 @@
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { localTime } from "../figures.ts";
 import { phone, place, setQuery, state } from "../state.ts";
-import { DAY_MS, NO_LABELS, rangeIn, timesOf } from "./plot.ts";
+import { descriptionOf, knownValues, subjectOfTrace } from "./described.ts";
+import { DAY_MS, NO_LABELS, rangeIn, sourceIn, timesOf } from "./plot.ts";
 
 /** The time ranges that have a button. Each is a value of the query parameter `from`. */
 const RANGES = new Map([
@@ -69,6 +70,11 @@ export function fieldChoice(
   const buttons = fields.slice(0, phone.matches ? MOST_FIELD_BUTTONS / 2 : MOST_FIELD_BUTTONS);
   const rest = [...fields.slice(buttons.length), ...others];
   const listed = rest.find((field) => field === chosen);
+  const { view, query } = place();
+  const open = { ...sourceIn(query), source: view === "topics" ? "live" as const : undefined };
+  const values = knownValues(open);
+  const nameOf = (field: string) =>
+    values && descriptionOf(values, subjectOfTrace(values, { ...open, field })).name || field;
   return h(
     "div.ranges.fields",
     { role: "group", "aria-label": "Field" },
@@ -77,7 +83,7 @@ export function fieldChoice(
         key: field,
         "aria-pressed": String(field === chosen),
         onclick: () => choose(field),
-      }, field)
+      }, nameOf(field))
     ),
     rest.length > 0 && h(
       "select",
@@ -89,7 +95,7 @@ export function fieldChoice(
         onchange: ({ target }: FieldEvent) => choose(target.value),
       },
       h("option", { value: "", hidden: true }, "More"),
-      rest.map((field) => h("option", { key: field, value: field }, field)),
+      rest.map((field) => h("option", { key: field, value: field }, nameOf(field))),
     ),
   );
 }

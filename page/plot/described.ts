@@ -2,6 +2,7 @@
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import {
   Descriptions,
+  deviceNames,
   labelOf,
   sharedBy,
   shownNumber,
@@ -10,9 +11,10 @@ import {
   type ValueEntry,
 } from "../../src/topics/descriptions.ts";
 import { intersection } from "../../src/topics/intersection.ts";
+import type { Payload } from "../figures.ts";
 import { isNumeric, type TableRow } from "../open_table.ts";
 import { lastMessageRoute } from "../payload.ts";
-import { feed, state } from "../state.ts";
+import { type Feed, feed, state } from "../state.ts";
 import type { PlotSource, ValueKind } from "./plot.ts";
 import {
   NO_STATE,
@@ -27,10 +29,18 @@ import { fieldOf, type PlottedTable, plottedTable, SELDOM } from "./watchers.ts"
 export interface KnownValues {
   readonly descriptions: Descriptions;
   readonly table?: PlottedTable;
+  /** True if the topic's last message is line protocol. */
+  readonly hasLines?: boolean;
+}
+
+interface TopicValues {
+  readonly values?: readonly ValueEntry[];
+  readonly message?: Payload | null;
 }
 
 /** The readings that a line, a cell or a rule is about. */
 export interface ValueSubject {
+  readonly field: string;
   /** Topics or filters. */
   readonly topics: readonly string[];
   /** The texts that tell a device or tag from the others of its topic. Without them, it is any. */
@@ -41,19 +51,29 @@ const UNDESCRIBED: KnownValues = { descriptions: new Descriptions() };
 const known = new WeakMap<object, KnownValues>();
 
 /** Returns undefined until the broker has answered. If it refuses, the values stay raw. */
-export function knownValues({ table, topic = "", source }: Omit<PlotSource, "field">) {
-  const route = lastMessageRoute(topic);
-  const isOfTopic = source === "channel" || source === "live";
-  if (!isOfTopic && state.me.lacks.includes("/v1/operations/ingest")) return UNDESCRIBED;
-  const ofTable = isOfTopic ? undefined : plottedTable(table ?? "");
-  const { body, error } = ofTable ??
-    feed<{ values?: ValueEntry[] }>(`values ${route}`, route, SELDOM);
-  if (!body) return error && UNDESCRIBED;
-  if (!known.has(body)) {
-    const { values } = ofTable ? ofTable.table ?? {} : body as { values?: ValueEntry[] };
-    known.set(body, { descriptions: new Descriptions(values), table: ofTable?.table });
+export function knownValues(
+  { table: name = "", topic = "", source }: Omit<PlotSource, "field">,
+): KnownValues | undefined {
+  const remembered = <T extends object>(
+    { body, error }: Feed<T>,
+    read: (body: T) => KnownValues,
+  ) => {
+    if (!body) return error && UNDESCRIBED;
+    return known.get(body) ?? known.set(body, read(body)).get(body);
+  };
+  if (source === "channel" || source === "live") {
+    const route = lastMessageRoute(topic);
+    return remembered(
+      feed<TopicValues>(`values ${route}`, route, SELDOM),
+      ({ values, message }) => ({
+        descriptions: new Descriptions(values),
+        hasLines: /^[^\s{["]+ [^\s=]+=/.test(message?.payload ?? ""),
+      }),
+    );
   }
-  return known.get(body);
+  if (state.me.lacks.includes("/v1/operations/ingest")) return UNDESCRIBED;
+  const { table, ...answer } = plottedTable(name);
+  return remembered(answer, () => ({ descriptions: new Descriptions(table?.values), table }));
 }
 
 /** Returns what a table stores of a filter. A Sparkplug sender goes by the topic of its data. */
@@ -70,47 +90,83 @@ export function topicsIn(table: TableRow | undefined, filter = "#"): string[] {
   return stored?.length ? stored : [filter];
 }
 
-export function subjectOfTrace(
-  { table }: KnownValues,
-  { topic, is }: PlotSource,
-  trace?: Trace,
-): ValueSubject {
-  if (trace?.rows === undefined) {
-    const by = trace && trace.name !== topic ? [trace.name, ...trace.name.split("/")] : is && [is];
-    return { topics: topicsIn(table, topic), by: by || undefined };
+/**
+ * A table makes a row of each named item of a list, and of each line of line protocol. A field of the
+ * whole payload, such as `values[Oven].v`, goes by what it is in such a row, so that Save keeps its entry.
+ */
+function inRow(name: string, hasLines = false): { field: string; by?: string[] } {
+  const [, item, inner] = /\[(?!\d+\])([^\]]+)\]\.(.+)$/.exec(name) ?? [];
+  if (!hasLines || !name.includes(".")) {
+    return { field: inner ?? name, by: item ? [item] : undefined };
   }
-  const by: string[] = [];
-  const levels = new Map<number, string>();
-  for (const [key, value] of Object.entries(trace.rows)) {
-    if (!key.endsWith(".eq") || value === undefined) continue;
-    const level = table?.columns.find(({ name }) => `${name}.eq` === key)?.level;
-    if (level === undefined) by.push(`${value}`);
-    else levels.set(level - 1, `${value}`);
-  }
-  // A rollup may know a topic only by its levels.
-  const topics = topicsIn(table, trace.rows.topic?.toString() ?? topic).map((filter) =>
-    filter.split("/").map((level, i) => level === "+" && levels.get(i) || level).join("/")
-  );
-  return { topics, by: by.length > 0 ? by : undefined };
+  return { field: `fields.${inner ?? name.slice(name.indexOf(".") + 1)}`, by: item?.split(",") };
 }
 
-export function descriptionOf(
-  { descriptions, table }: KnownValues,
-  column: string,
-  { topics, by }: ValueSubject,
-): ValueDescription {
+export function subjectOfTrace(
+  { table, hasLines }: KnownValues,
+  { topic, is, field: column, source }: PlotSource,
+  trace?: Trace,
+): ValueSubject {
+  if (source !== undefined) {
+    const { field, by } = inRow(column, hasLines);
+    const parts = trace && trace.name !== topic ? trace.name.split("/") : [];
+    // The name does not tell which of several numbers is the device's.
+    const isClear = parts.length > 0 && parts.filter(isNumeric).length < 2;
+    return { field, topics: topicsIn(table, topic), by: by ?? (isClear ? parts : undefined) };
+  }
   const field = fieldOf(table, column);
-  return sharedBy(topics.flatMap((topic) => descriptions.within(topic, field, by)));
+  if (trace?.rows === undefined) {
+    return { field, topics: topicsIn(table, topic), by: is ? [is] : undefined };
+  }
+  return subjectOfCells(
+    table,
+    column,
+    trace.rows.topic?.toString() ?? topic,
+    Object.entries(trace.rows).flatMap(([key, cell]) =>
+      key.endsWith(".eq") ? [[key.slice(0, -".eq".length), cell] as const] : []
+    ),
+  );
+}
+
+/** @param cells the columns that tell the device from others, with its values in them */
+export function subjectOfCells(
+  table: TableRow | undefined,
+  column: string,
+  topic: string | undefined,
+  cells: readonly (readonly [column: string, cell: unknown])[],
+): ValueSubject {
+  const naming: [string, string][] = [];
+  const levels = new Map<number, string>();
+  for (const [name, cell] of cells) {
+    if (cell === undefined || cell === null) continue;
+    const level = table?.columns.find((each) => each.name === name)?.level;
+    if (level === undefined) naming.push([fieldOf(table, name), `${cell}`]);
+    else levels.set(level - 1, `${cell}`);
+  }
+  // A rollup may know a topic only by its levels.
+  const topics = topicsIn(table, topic).map((filter) =>
+    filter.split("/").map((level, i) => level === "+" && levels.get(i) || level).join("/")
+  );
+  return {
+    field: fieldOf(table, column),
+    topics,
+    by: naming.length > 0 ? deviceNames(naming) : undefined,
+  };
+}
+
+/** Returns each description that one of the subject's readings can have. */
+export function descriptionsOf({ descriptions }: KnownValues, { field, topics, by }: ValueSubject) {
+  return topics.flatMap((topic) => descriptions.within(topic, field, by));
+}
+
+export function descriptionOf(values: KnownValues, subject: ValueSubject): ValueDescription {
+  return sharedBy(descriptionsOf(values, subject));
 }
 
 /** Adds the described kind to a source whose address names none. */
 export function withKind(source: PlotSource, values: KnownValues | undefined): PlotSource {
   if (values === undefined || source.kind !== undefined) return source;
-  const { kind, labels, unit } = descriptionOf(
-    values,
-    source.field,
-    subjectOfTrace(values, source),
-  );
+  const { kind, labels, unit } = descriptionOf(values, subjectOfTrace(values, source));
   if (kind === "resetting_counter") {
     return { ...source, kind: "counter", figure: "increase_resetting" };
   }
@@ -179,7 +235,7 @@ export function describedData(
   common?: ValueDescription,
 ): SourceData {
   const all = raw.traces.map((trace) =>
-    common ?? descriptionOf(values, raw.field, subjectOfTrace(values, source, trace))
+    common ?? descriptionOf(values, subjectOfTrace(values, { ...source, field: raw.field }, trace))
   );
   const key = JSON.stringify(all);
   if (made.get(raw)?.key !== key) {

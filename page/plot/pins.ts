@@ -35,9 +35,6 @@ function readPin(pin: string) {
   return { plot: plotIn(query), ...labelsIn(query) };
 }
 
-const replacePin = (pin: string, edited: string, done: string) =>
-  storePins(storedPins().map((each) => each === pin ? edited : each), done);
-
 function editPin(pin: string): void {
   const { plot, name, units } = readPin(pin);
   const labels = ["Name", ...plot.sources.map(({ field }) => `Unit of ${field}`)];
@@ -48,34 +45,37 @@ function editPin(pin: string): void {
   };
   const onclick = () => {
     const [name, ...units] = texts.map((text) => text.trim());
-    replacePin(pin, linkTo(plot, { name, units }), "The pin was saved.");
+    const edited = linkTo(plot, { name, units });
+    storePins(storedPins().map((each) => each === pin ? edited : each), "The pin was saved.");
     closeDialog();
   };
   const buttons = h("button", { id: "confirm", onclick }, "Save");
   showDetails("Name and unit", () => ({ more: labels.map(input), buttons }));
 }
 
+/** A pin may have the kind that was guessed before its value was described. */
+function shownPlot(pin: string): Plot {
+  const { plot } = readPin(pin);
+  const sources = plot.sources.map((source) => {
+    const free = { ...source, kind: undefined, figure: undefined };
+    return withKind(free, knownValues(source)) === free ? source : free;
+  });
+  return { ...plot, sources };
+}
+
 /** Who may save describes the value for everyone, and can still name the pin. */
 function describePin(pin: string): void {
   if (!maySave()) return editPin(pin);
-  const { plot, ...labels } = readPin(pin);
-  const onNewKind = (index: number) => {
-    const source = { ...plot.sources[index], kind: undefined, figure: undefined };
-    const sources = plot.sources.with(index, source);
-    replacePin(pin, linkTo({ ...plot, sources }, labels), "The pin was saved.");
-  };
   const beside = h("button", { type: "button", onclick: () => editPin(pin) }, "Only this pin");
-  describeValues(plot, pin, { onNewKind, beside, units: labels.units });
+  describeValues(shownPlot(pin), pin, { beside, units: readPin(pin).units });
 }
 
 export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
-  const sources = plot.sources.map((source, i) =>
-    withKind(source, knownValues(source)) === source ? { ...source, kind: data[i]?.kind } : source
-  );
+  const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
   const pin = linkTo({ ...plot, sources }, labels);
   const pins = storedPins();
-  const others = pins.filter((each) => linkTo(readPin(each).plot) !== linkTo(readPin(pin).plot));
+  const others = pins.filter((each) => linkTo(shownPlot(each)) !== linkTo(shownPlot(pin)));
   const isPinned = others.length < pins.length;
   const onclick = () =>
     isPinned
@@ -86,7 +86,8 @@ export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotL
 }
 
 function pinnedPlot(pin: string, buttons: Content): Content {
-  const { plot, name, units } = readPin(pin);
+  const { name, units } = readPin(pin);
+  const plot = shownPlot(pin);
   const feeds = plot.sources.map((_, index) => sourceFeed(plot, index, pin));
   const all = feeds.map(({ body }) => body);
   const named = all.map((data) => data && describedName(data));

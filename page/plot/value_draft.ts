@@ -117,12 +117,17 @@ function storedPath(table: TableRow, topic: string, field: string): FieldPath | 
     .map(({ doc }) => pathIn(doc, field)).find(Boolean);
 }
 
-/** Returns the key `field` for a plot's field or column. A bare value has none. */
+/**
+ * Returns an entry's key `field`. A bare value has none.
+ * @param name the field as the plot calls it, if a table has it
+ */
 export function fieldText(
   table: TableRow | undefined,
   topic: string,
+  name: string,
   field: string,
 ): string | undefined {
-  const text = pathText(table && storedPath(table, topic, field) || field.split("."));
-  return text === BARE_FIELD ? undefined : /^[\w.]+(\[\d+\][\w.]*)+$/.test(field) ? field : text;
+  const steps = field.split(/[.[]/).map((step) => /^\d+\]$/.test(step) ? parseInt(step) : step);
+  const text = pathText(table && storedPath(table, topic, name) || steps);
+  return text === BARE_FIELD ? undefined : text;
 }

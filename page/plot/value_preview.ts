@@ -55,14 +55,36 @@ function limitLines(about: ValueDescription, rule: Watcher): Content[] {
   );
 }
 
+/** The last value of another device or tag that the entry would describe. */
+export type OtherValue = readonly [name: string, raw: string | number];
+
+function otherValues(about: ValueDescription, others: readonly OtherValue[]): Content {
+  if (others.length === 0) return undefined;
+  const lost = others.filter(([, raw]) => isImplausible(about, Number(raw)));
+  const [name, raw] = lost[0] ?? others[0];
+  return h(
+    "p",
+    null,
+    [`It also describes ${others.length > 1 ? `${others.length} others, such as ` : ""}`],
+    [h("bdi", null, name), ", which reads ", reading(about, raw), "."],
+    lost.length > 0 && h("strong.bad", null, " The next like that would not count."),
+  );
+}
+
 /** @param trace has the raw values */
-export function valuePreview(about: ValueDescription, source: PlotSource, trace?: Trace): Content {
+export function valuePreview(
+  about: ValueDescription,
+  source: PlotSource,
+  trace: Trace | undefined,
+  others: readonly OtherValue[],
+): Content {
   const limits = watchersOf(source).flatMap((rule) => limitLines(about, rule));
   const more = limits.slice(MOST_LIMITS);
   return h(
     "div",
     { key: "preview", id: "value-preview", role: "status" },
     lastValue(about, trace),
+    otherValues(about, others),
     limits.slice(0, MOST_LIMITS),
     more.length > 0 && h("details", null, h("summary", null, `${more.length} more`), more),
   );

@@ -30,7 +30,7 @@ export interface PlottedTable extends TableRow {
 export const SELDOM = { everyMs: 15_000 };
 
 /** Polls a table with its rules and descriptions. */
-export function plottedTable(name: string): Feed<unknown> & { readonly table?: PlottedTable } {
+export function plottedTable(name: string): Feed<object> & { readonly table?: PlottedTable } {
   const route = withQuery("ingest", { filter: name, _plotted: name, page_size: 500 });
   const answer = feed<{ rows: PlottedTable[] }>(route, route, SELDOM);
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };

@@ -1,6 +1,12 @@
 // The fields of an alert rule, and the dialog that changes a saved rule.
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
-import { rawNumber, shownNumber, type ValueDescription } from "../../src/topics/descriptions.ts";
+import {
+  labelOf,
+  rawNumber,
+  sharedBy,
+  shownNumber,
+  type ValueDescription,
+} from "../../src/topics/descriptions.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import {
@@ -22,6 +28,7 @@ import {
   missingChoice,
   type RuleCondition,
   ruleDescription,
+  ruleDescriptions,
   ruleSentence,
 } from "./rule_sentence.ts";
 import { SilenceOffer } from "./silence_offer.ts";
@@ -158,7 +165,7 @@ export function scopeFields(
 
 export const TITLE = "Title of its messages, such as Freezer too warm";
 
-/** Takes a limit in the value's unit. A raw one that the user leaves alone stays as it is. */
+/** Takes a limit in the value's unit, or as a label. A raw one that the user leaves alone stays as it is. */
 function limitField(
   draft: RuleDraft,
   name: "limit" | "below",
@@ -166,13 +173,13 @@ function limitField(
   about: ValueDescription,
 ): Content {
   const isConverted = (text: string) => converts(about) && isNumeric(text);
-  const rawOf = (text: string) => isConverted(text) ? `${rawNumber(about, Number(text))}` : text;
+  const labels = ON_TEXTS.includes(draft.condition) ? about.labels : undefined;
+  const rawOf = (text: string) =>
+    labels?.find(([, label]) => label === text)?.[0] ??
+      (isConverted(text) ? `${rawNumber(about, Number(text))}` : text);
   const [raw, typed] = [draft[name], draft.typed[name]];
-  const shown = typed !== undefined && rawOf(typed) === raw
-    ? typed
-    : isConverted(raw)
-    ? `${withFewDecimals(shownNumber(about, Number(raw)))}`
-    : raw;
+  const shown = typed !== undefined && rawOf(typed) === raw ? typed : labelOf({ labels }, raw) ??
+    (isConverted(raw) ? `${withFewDecimals(shownNumber(about, Number(raw)))}` : raw);
   const set = (text: string) => draft[name] = rawOf(draft.typed[name] = text);
   const tag = draft.hasLines ? "textarea" : "input";
   return textField(name, about.unit ? `${label}, in ${about.unit}` : label, shown, set, tag);
@@ -198,7 +205,8 @@ export function conditionFields(
     state.draw();
   };
   const isSilence = draft.condition === "silent_for";
-  const about = isSilence ? {} : ruleDescription(rule);
+  const all = isSilence ? [] : ruleDescriptions(rule);
+  const about = sharedBy(all);
   return [
     h(
       "label.field",
@@ -212,6 +220,11 @@ export function conditionFields(
     ),
     draft.condition === "outside" && limitField(draft, "below", "From this value", about),
     limitField(draft, "limit", LIMIT_LABELS[draft.condition] ?? "This value", about),
+    !converts(about) && all.some(converts) && h(
+      "p.warn",
+      { key: "raw" },
+      "Not all that the rule can watch has the same scale, so its numbers are as they are sent.",
+    ),
     seenValues(draft, seen, about),
     !isSilence && textField(
       "for",

@@ -11,6 +11,7 @@ import { isSameField } from "../../src/operations/topics/values.ts";
 import { isNumeric, routeOf, type TableRow } from "../open_table.ts";
 import { lastMessageRoute } from "../payload.ts";
 import { omitsAmqp } from "../plot/before_rows.ts";
+import { converts } from "../plot/described.ts";
 import { limitPlot } from "../plot/limits.ts";
 import { type Feed, feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
@@ -111,7 +112,8 @@ function limitsOf({ above, below }: RuleKeys): number[] {
 function deviceLine(rule: RuleKeys, device: PreviewDevice): Content {
   const { topic, by, value, received_at, meets, dismissed } = device;
   const about = ruleDescription(rule);
-  const limits = limitsOf(rule).map((limit) => shownNumber(about, limit));
+  const limits = limitsOf(rule).filter((limit) => limit !== value || !converts(about))
+    .map((limit) => shownNumber(about, limit));
   const shown = shownText(about, value ?? undefined, (each) => withFewDecimals(each, limits)) ??
     value;
   return h(

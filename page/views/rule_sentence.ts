@@ -5,7 +5,8 @@ import { type Content, h } from "../dom.ts";
 import type { RuleKeys } from "../edits.ts";
 import { exact, some } from "../figures.ts";
 import { omitsAmqp } from "../plot/before_rows.ts";
-import { descriptionOf, knownValues, shownState, topicsIn } from "../plot/described.ts";
+import { descriptionsOf, knownValues, shownState, topicsIn } from "../plot/described.ts";
+import { fieldOf } from "../plot/watchers.ts";
 import type { PreviewFeed } from "./rule_preview.ts";
 import { probablyMeant } from "./state_values.ts";
 
@@ -41,7 +42,8 @@ export function conditionsOf(rule: RuleKeys): RuleCondition[] {
 /** Asks for the choice that Save waits for, if there is one. */
 export function missingChoice(rule: RuleKeys): string | undefined {
   const empty = conditionsOf(rule).find((key) => rule[key] === "");
-  return empty && REQUESTS[empty];
+  if (empty) return REQUESTS[empty];
+  if (Number(rule.below) > Number(rule.above)) return "Enter the lower end of the range first.";
 }
 
 /** Says nothing while the answer is that of an earlier rule. */
@@ -75,13 +77,20 @@ function doubt(subject: string, { equals, not_equals }: RuleKeys): Content {
   return meant && h("strong.bad", null, ` It misses a dead device: did you mean ${meant}?`);
 }
 
-/** Returns what `values` says about all that a rule watches. */
-export function ruleDescription({ table, topic, by, devices, value }: RuleKeys): ValueDescription {
+/** Returns each description that a reading of the rule can have. */
+export function ruleDescriptions(
+  { table, topic, by, devices, value }: RuleKeys,
+): ValueDescription[] {
   const values = knownValues({ table });
-  if (values === undefined || value === undefined) return {};
+  if (values === undefined || value === undefined) return [];
+  const field = fieldOf(values.table, value);
   const topics = topicsIn(values.table, topic && !filterFault(topic) ? topic : undefined);
   const names = by === undefined ? undefined : devices?.map((name) => [name]);
-  return sharedBy((names ?? [undefined]).map((by) => descriptionOf(values, value, { topics, by })));
+  return (names ?? [undefined]).flatMap((by) => descriptionsOf(values, { field, topics, by }));
+}
+
+export function ruleDescription(rule: RuleKeys): ValueDescription {
+  return sharedBy(ruleDescriptions(rule));
 }
 
 /** Returns a rule's conditions in words, with the limits in their unit. */

@@ -21,7 +21,13 @@ import {
   timeOf,
 } from "../open_table.ts";
 import { fieldChoice } from "../plot/controls.ts";
-import { converts, descriptionOf, knownValues, shownState, topicsIn } from "../plot/described.ts";
+import {
+  converts,
+  descriptionOf,
+  knownValues,
+  shownState,
+  subjectOfCells,
+} from "../plot/described.ts";
 import { NO_LABELS, sourceIn } from "../plot/plot.ts";
 import { plotSectionOf } from "../plot/section.ts";
 import { singleValuePlot } from "../plot/single_value.ts";
@@ -155,10 +161,15 @@ function lastValues(
   const values = knownValues({ table });
   const body = values && answer.body;
   const about = (row: Cells, column: string) =>
-    descriptionOf(values!, column, {
-      topics: topicsIn(values!.table, String(row._topic)),
-      by: items.length > 0 ? items.map((item) => String(row[item])) : undefined,
-    });
+    descriptionOf(
+      values!,
+      subjectOfCells(
+        values!.table,
+        column,
+        String(row._topic),
+        items.map((item) => [item, row[item]]),
+      ),
+    );
   const read = (row: Cells, column: string, value: string | number) => {
     const own = about(row, column);
     return typeof value === "string"

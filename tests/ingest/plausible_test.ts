@@ -166,3 +166,12 @@ Deno.test("N110 a saved range holds at once, also for a retained message and for
       .meeting;
   assert.deepEqual([await judged("temp"), await judged("hum")], [0, 1]);
 });
+
+Deno.test("N110 a number in by means the device's id, and not another device's channel", () => {
+  const ranges = rangesOf(
+    "{topic: '#', field: t, by: 2, plausible: [-30, 10]}",
+    "columns: {channel: INTEGER, id: INTEGER, t: REAL}, rollups: [{table: r, by: [channel, id], values: [t]}]",
+  );
+  assert.equal(movedOf(ranges, { id: 7, channel: 2, t: 20 }), undefined);
+  assert.deepEqual(movedOf(ranges, { id: 2, channel: 3, t: 20 }), { t: 20 });
+});

@@ -15,6 +15,10 @@ ingest:
     - {filter: shellies/+/energy, table: energy, columns: {value: {type: REAL, from: payload}}}
     - {filter: doors/+, table: doors, columns: {contact: INTEGER}}
     - {filter: cold/+, table: cold}
+    - filter: radio
+      table: radio
+      columns: {channel: INTEGER, id: INTEGER, t: REAL}
+      rollups: [{table: radio_hourly, by: [_topic, channel, id], values: [t]}]
 `;
 
 Deno.test("the pencil at a plot describes its value", async (t) => {
@@ -117,6 +121,10 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
     await save("The description is saved");
     await browser.until("#plot .stays", "=HYPERLINK\\(1\\)");
     assert.equal(await browser.text("#plot h3"), name);
+    await browser.click("#add-alert");
+    await fill({ limit: "closed" });
+    await browser.until("#rule-sentence", "equals closed, and would fire now");
+    await browser.press("Escape");
     const value = {
       topic: "doors/barn",
       field: "contact",
@@ -180,6 +188,60 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
       await browser.until(".pin", "^Cistern.*512 mm");
     },
   );
+
+  await t.step(
+    "an entry is for the chosen sensor, and the dialog names others that it would cover",
+    async () => {
+      await send("radio", { id: 2, channel: 3, t: -200 }, { id: 7, channel: 2, t: 200 });
+      await open("tables", { table: "radio", field: "t" });
+      await browser.click("#plot:has([data-kind]) #describe");
+      await browser.choose(
+        "dialog [name=line]",
+        await browser.evaluate(
+          `[...document.querySelectorAll("dialog [name=line] option")].find(({ text }) => text === "t of 3/2").value`,
+        ),
+      );
+      assert.equal(await typed("by"), "2");
+      await fill({ unit: "°C", scale: "0,1" });
+      await browser.until("#value-preview", "Enter the scale as");
+      await fill({ scale: "0.1", highest: "100" });
+      await browser.choose("dialog [name=by]", "");
+      await browser.until(
+        "#value-preview",
+        "radio · 7, which reads 20 °C. The next like that would not count",
+      );
+      await browser.choose("dialog [name=by]", "2");
+      await save("The description is saved");
+      await browser.until("#last-list", "^(?=[^]*-20 °C)(?![^]*[^-]20 °C)");
+      await browser.click("#add-alert");
+      await browser.until("dialog", "so its numbers are as they are sent");
+      await browser.press("Escape");
+    },
+  );
+
+  await t.step("a tag that is described before Save keeps its description", async () => {
+    const tags = {
+      timestamp: Date.now(),
+      values: ["A", "B"].map((id) => ({ id, v: 101, q: true, t: Date.now() })),
+    };
+    for (
+      const [topic, payload, field] of [
+        ["kepware/line", JSON.stringify(tags), "values[A].v"],
+        ["influx/hall", "air,room=a temp=101\nair,room=b temp=101", "air[a].temp"],
+      ]
+    ) {
+      await hour.publish(device, topic, payload, true);
+      await open("topics", { topic, field });
+      await browser.click("#plot:has([data-kind]) #describe");
+      await fill({ unit: "°C", scale: "0.1" });
+      await save("The description is saved");
+      await browser.until("#plot .reading", "10.1 °C");
+      await browser.click("#save-history");
+      await browser.until(".badge", "^table ");
+      await open("topics", { topic });
+      await browser.until("#plot:has(#add-alert) .legend", "^(?=[^]*10.1 °C)(?=[^]*101)");
+    }
+  });
 
   assert.deepEqual((await browser.heard()).complaints, []);
 });

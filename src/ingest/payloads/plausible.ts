@@ -1,6 +1,7 @@
 /** Applies the ranges of `values` to the documents of a route's rows. */
 import type { IngestRoute } from "../../config/configuration.ts";
 import {
+  type Column,
   columnsOf,
   type ColumnSource,
   type DocumentPath,
@@ -9,12 +10,17 @@ import {
 import type { PlausibleValues } from "../../config/resolve/plausible.ts";
 import { isObject } from "../../platform/json_object.ts";
 import { numberIn, RowValues } from "../../storage/tables/column_values.ts";
-import { Descriptions, isSameField, type ValueEntry } from "../../topics/descriptions.ts";
+import {
+  Descriptions,
+  deviceNames,
+  isSameField,
+  type ValueEntry,
+} from "../../topics/descriptions.ts";
 import { INVALID, withValuesMoved } from "./invalid_values.ts";
 import { sourceAt, sparedPaths } from "./valid_if.ts";
 
 /** Where Kepware, SenML and `each` name a tag, whether or not a column reads it. */
-const TAG_NAMES = [["id"], ["n"], ["_key"]].map(sourceAt);
+const TAG_NAMES = [["id"], ["n"], ["_key"]];
 
 /** These order the messages of a Sparkplug node. */
 const SPARKPLUG_ORDER = [["timestamp"], ["seq"], ["metrics", "bdSeq"]];
@@ -33,10 +39,14 @@ interface RangedField {
 export class PlausibleRanges {
   readonly #descriptions: Descriptions;
 
-  /** @param naming where a row may have the name of its device or tag */
+  /**
+   * @param grouping where the table's rollups and rules find the name of a row's device or tag
+   * @param naming where else a row may have that name
+   */
   private constructor(
     private readonly fields: ReadonlyMap<ValueEntry, RangedField>,
-    private readonly naming: readonly ColumnSource[],
+    private readonly grouping: readonly DocumentPath[],
+    private readonly naming: readonly DocumentPath[],
   ) {
     this.#descriptions = new Descriptions([...fields.keys()]);
   }
@@ -49,21 +59,22 @@ export class PlausibleRanges {
   ): PlausibleRanges | undefined {
     const columns = columnsOf(table);
     const rules = ofRules.filter((rule) => rule.table === table.name);
-    const keys = [...table.unique ?? [], ...(table.rollups ?? []).flatMap(({ by }) => by)];
+    const pathsWhere = (isMeant: (column: Column) => boolean | undefined) =>
+      pathsOf(columns.filter(isMeant).map(({ source }) => source));
     const grouping = [
-      ...columns.filter(({ name }) => keys.includes(name)).map(({ source }) => source),
-      ...rules.flatMap(({ by }) => by ?? []),
+      ...pathsWhere(({ name }) => table.rollups?.some(({ by }) => by.includes(name))),
+      ...pathsOf(rules.map(({ by }) => by)),
     ];
     const spared = [
       ...sparedPaths(route, table),
-      ...pathsOf([...grouping, ...rules.map(({ time }) => time)]),
+      ...grouping,
+      ...pathsWhere(({ name }) => table.unique?.includes(name)),
+      ...pathsOf(rules.map(({ time }) => time)),
       ...route.payload === "sparkplug" ? SPARKPLUG_ORDER : [],
       [INVALID],
     ];
-    const withComma = pathsOf(
-      columns.map(({ source }) => source).filter((it) => "path" in it && it.decimalComma),
-    );
-    const read = pathsOf(columns.map(({ source }) => source));
+    const withComma = pathsWhere(({ source }) => "path" in source && source.decimalComma);
+    const read = pathsWhere(() => true);
     const own = new Set(new Descriptions(entries).touching([route.filter]));
     const fields = new Map<ValueEntry, RangedField>();
     for (const entry of entries) {
@@ -75,8 +86,10 @@ export class PlausibleRanges {
       fields.set(entry, { id: JSON.stringify(path), source: { path, decimalComma } });
     }
     if (fields.size === 0 || route.payload === "binary") return undefined;
-    const texts = columns.filter(({ type }) => type === "TEXT").map(({ source }) => source);
-    return new PlausibleRanges(fields, [...grouping, ...texts, ...TAG_NAMES]);
+    const naming = pathsWhere(({ name, type }) =>
+      type === "TEXT" || type !== "TIMESTAMP" && table.unique?.includes(name)
+    );
+    return new PlausibleRanges(fields, grouping, [...naming, ...TAG_NAMES]);
   }
 
   /** Returns the test for the rows of a topic, or undefined if it has no range. */
@@ -109,10 +122,15 @@ export class PlausibleRanges {
 
   /** A TEXT column beside the one of numbers has the value itself, which names nothing. */
   #isOfDevice(by: string | undefined, path: DocumentPath, row: RowValues): boolean {
-    return by === undefined ||
-      this.naming.some((source) =>
-        row.text(source) === by && !("path" in source && isWithin(path, source.path))
-      );
+    if (by === undefined) return true;
+    const namesAt = (paths: readonly DocumentPath[]) =>
+      deviceNames(paths.flatMap((each) => {
+        const text = isWithin(path, each) ? null : row.text(sourceAt(each));
+        return typeof text === "string" ? [[each.join("."), text] as const] : [];
+      }));
+    const grouped = namesAt(this.grouping);
+    const isDecided = /^\d+$/.test(by) && /^\d+$/.test(grouped[0] ?? "");
+    return grouped.includes(by) || !isDecided && namesAt(this.naming).includes(by);
   }
 }
 
