@@ -15,6 +15,8 @@ export interface Curve {
   readonly times: readonly number[];
   /** The lines by the number of their colour. */
   readonly lines: readonly (Values | undefined)[];
+  /** The times at which a line of few points has dots, if not at all of them. */
+  readonly dotted?: readonly ReadonlySet<number>[];
   /** The lowest and highest value around each point of each line. */
   readonly bands?: readonly (readonly [low: Values, high: Values] | undefined)[];
   /** The values that the vertical axis must include, if not just those that are drawn. */
@@ -170,6 +172,12 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
           points: {
             show: ({ data }, i) =>
               [...data[i]].filter((value) => typeof value === "number").length <= (small ? 1 : 60),
+            filter(_plot, _series, isShown) {
+              const { times, dotted } = live.curve;
+              return isShown && dotted
+                ? times.flatMap((at, i) => dotted[line].has(at) ? i : [])
+                : null;
+            },
             size: 5,
             fill: colour(`line-${line}`),
           },

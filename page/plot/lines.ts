@@ -1,6 +1,8 @@
 // Draws measurements as lines, with gaps where a device was silent and marks for outliers.
 import { longestUsualPause } from "../../src/operations/topics/measurements.ts";
+import { shownNumber } from "../../src/topics/descriptions.ts";
 import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
+import { type Content, h } from "../dom.ts";
 import { decimalsOf, exact, fullTime, inLegend } from "../figures.ts";
 import { outlierNote } from "./outlier_note.ts";
 import { extentOf, FEWEST_POINTS, scaleOf } from "./outliers.ts";
@@ -31,12 +33,33 @@ function legendMean(traces: readonly Trace[]): number {
   return parts.reduce((sum, { mean, weight }) => sum + mean * weight, 0) / all;
 }
 
-/** A bucket's mean is not the value that holds after it, so that gets a point of its own. */
+/** The mean says nothing about the gaps, so it is noted if they are more than this share of the time. */
+const NOTABLE_GAPS = 0.05;
+
+function gapNote(traces: readonly Trace[]): Content {
+  const [ms, gapMs] = (["ms", "gapMs"] as const)
+    .map((key) => traces.reduce((sum, { totals }) => sum + (totals?.[key] ?? 0), 0));
+  const share = gapMs / (ms + gapMs);
+  return share > NOTABLE_GAPS && meanOf(traces) !== "readings" &&
+    h(
+      "p.about",
+      null,
+      `The mean leaves out gaps, which are ${Math.floor(100 * share)}% of the time.`,
+    );
+}
+
+/** Returns the ends of a level piece of line. They are no readings, and so have no count. */
+function level(value: number, from: number, to: number): TracePoint[] {
+  return (from < to ? [from, to] : [to]).map((at) => ({ ...bucketPoint(at, [value]), count: 0 }));
+}
+
+function openingOf({ opening, description = {} }: Trace): TracePoint[] {
+  return opening ? level(shownNumber(description, opening.raw), opening.from, opening.to) : [];
+}
+
 function withHeldValue(point: TracePoint, bucketMs = 0): TracePoint[] {
-  const { at, isHeldOn, last, value } = point;
-  return isHeldOn && last !== value
-    ? [point, { ...bucketPoint(at + bucketMs, [last]), count: 0 }]
-    : [point];
+  const { at, heldUntil, last } = point;
+  return heldUntil ? [point, ...level(last, at + Math.max(1, bucketMs), heldUntil)] : [point];
 }
 
 export function linesPicture(
@@ -56,12 +79,17 @@ export function linesPicture(
       return markOf(each)?.rest ?? (isSpoilt ? { ...each, value: each.sum / each.count } : each);
     })
   );
-  const kept = plausible.map((points, n) =>
-    points.flatMap((point) => withHeldValue(point, lines[n].data.bucketMs))
-  );
+  const traces = lines.map(({ trace }) => trace);
+  const openings = traces.map(openingOf);
+  const kept = plausible.map((points, n) => [
+    ...openings[n],
+    ...points.flatMap((point) => withHeldValue(point, lines[n].data.bucketMs)),
+  ]);
   const gaps = plausible.map((points, n) => {
     const told = followsGaps(points, lines[n].trace.gaps, lines[n].data.bucketMs);
-    const follows = silences(points).map((isSilent, i) => isSilent || told[i]);
+    const follows = silences(points).map((isSilent, i) =>
+      isSilent && !points[i - 1].heldUntil || told[i]
+    );
     let next = 0;
     return kept[n].map(({ count }) => count > 0 && follows[next++]);
   });
@@ -88,6 +116,7 @@ export function linesPicture(
     ...span,
     times,
     lines: drawn,
+    dotted: places.map((n) => new Set(kept[n]?.flatMap(({ at, count }) => count > 0 ? at : []))),
     bands: places.map((n) =>
       lines[n]?.data.bucketMs ? [valuesOf(n, "min"), valuesOf(n, "max")] : undefined
     ),
@@ -109,19 +138,23 @@ export function linesPicture(
   };
   const all = lines.flatMap(({ trace }) => trace.points);
   const decimals = decimalsOf(all.flatMap(({ min, max, last }) => [min, max, last]));
-  const traces = lines.map(({ trace }) => trace);
   const counts = traces.flatMap(({ points, totals }): readonly { count: number }[] =>
     totals?.avg === undefined ? points : [totals]
   );
-  const totals = { count: counts.reduce((sum, { count }) => sum + count, 0), ...extentOf(all) };
+  const { min, max } = extentOf([...all, ...openings.flat()]);
+  const hasOneUnit = new Set(traces.map(({ description }) => description?.unit)).size === 1;
   const pointTimes = [...new Set(kept.flat().map(({ at }) => at))];
   return {
     curve,
     figures: all.length === 0 ? [] : [
-      ["min", inLegend(totals.min)],
-      [MEAN_LABELS[meanOf(traces)], inLegend(legendMean(traces), decimals)],
-      ["max", inLegend(totals.max)],
-      ["values", exact(totals.count)],
+      ...hasOneUnit
+        ? [
+          ["min", inLegend(min)],
+          [MEAN_LABELS[meanOf(traces)], inLegend(legendMean(traces), decimals)],
+          ["max", inLegend(max)],
+        ] as const
+        : [],
+      ["values", exact(counts.reduce((sum, { count }) => sum + count, 0))],
     ],
     caption: (at) =>
       at === undefined
@@ -133,6 +166,9 @@ export function linesPicture(
       const isInGap = values[times.findIndex((time) => time >= at)] === null;
       return format(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
     },
-    below: marks.map((mark) => outlierNote(mark.line, mark, fullTime(mark.point.at))),
+    below: [
+      hasOneUnit && gapNote(traces),
+      marks.map((mark) => outlierNote(mark.line, mark, fullTime(mark.point.at))),
+    ],
   };
 }

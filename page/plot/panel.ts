@@ -1,19 +1,27 @@
 // Draws a plot. Sources that can share an axis get one chart, and the others stand below it.
-import type { ValueDescription } from "../../src/topics/descriptions.ts";
+import { shownNumber, type ValueDescription } from "../../src/topics/descriptions.ts";
 import { chart, MOST_LINES } from "../chart.ts";
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
-import { inHeadline, inLegend } from "../figures.ts";
+import { fullTime, inHeadline, inLegend } from "../figures.ts";
 import { change, computed, type Feed, state } from "../state.ts";
 import { waiting } from "../table.ts";
 import { withAlertMarks } from "./alert_marks.ts";
 import { barsPicture } from "./bars.ts";
 import { setRange } from "./controls.ts";
-import { describedData, describedName, knownValues, unitOf, withKind } from "./described.ts";
+import {
+  describedData,
+  describedName,
+  descriptionOf,
+  knownValues,
+  subjectOfTrace,
+  unitOf,
+  withKind,
+} from "./described.ts";
 import { linesPicture } from "./lines.ts";
 import type { DrawnLine, Picture, PlotLine, TimeSpan } from "./picture.ts";
 import { absentDevices, briefFormat, silenceMark, staleMark } from "./pin_values.ts";
-import { changeSource, type Plot, timesOf } from "./plot.ts";
+import { changeSource, type Plot, type PlotSource, timesOf } from "./plot.ts";
 import { fromColumn, shownLines, type TableData } from "./table_source.ts";
 import { timelinePicture } from "./timeline.ts";
 import { TOPIC_READERS } from "./topic_source.ts";
@@ -101,7 +109,10 @@ function linesOf(sources: readonly SourceLines[], hasOthers: boolean): PlotLine[
 function spanOf(plot: Plot, sources: readonly SourceLines[]): TimeSpan {
   const [from, to] = timesOf(plot);
   if (plot.to !== undefined && Number.isFinite(from)) return { from, to };
-  const ends = sources.flatMap(({ data }) => data.traces).flatMap(({ points, changes }) => [
+  const ends = sources.flatMap(({ data }) => data.traces).flatMap((
+    { points, changes, opening },
+  ) => [
+    ...opening ? [Math.max(from, opening.from)] : [],
     ...[points[0], points.at(-1)].flatMap((point) => point?.at ?? []),
     ...[changes[0], changes.at(-1)].flatMap((each) => each ? Math.max(from, each[0]) : []),
   ]);
@@ -268,6 +279,17 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
   );
 }
 
+/** A device that reports only changes may have no reading in the range, and yet a value. */
+function lastReading(source: PlotSource, { absent = [], kind }: SourceData): Content {
+  const values = knownValues(source);
+  if (absent.length !== 1 || kind !== "measurement" || !values) return undefined;
+  const [{ last, lastAt }] = absent;
+  if (typeof last !== "number") return undefined;
+  const about = descriptionOf(values, subjectOfTrace(values, source));
+  const text = withUnit(inLegend(shownNumber(about, last)), about.unit);
+  return ` The last was ${text}, at ${fullTime(lastAt)}.`;
+}
+
 /** Draws the charts of a plot, and says why a source has none. */
 export function plotBody(
   plot: Plot,
@@ -280,12 +302,18 @@ export function plotBody(
       look.size === "large" || drawn.length > 0 || !lines[0]?.data.absent?.length
     )
       .map((group) => chartBlock(plot, group, look)),
-    feeds.map((each) =>
+    feeds.map((each, i) =>
       !each.body
         ? waiting(each)
         : each.error?.status
         ? h("p.empty.warn", null, errorText(each.error))
-        : each.body.names.length === 0 && h("p.empty", null, each.body.empty)
+        : each.body.names.length === 0 &&
+          h(
+            "p.empty",
+            null,
+            each.body.empty,
+            look.size === "large" && lastReading(plot.sources[i], each.body),
+          )
     ),
     look.size === "pin" && plot.to === undefined &&
     feeds.map(({ body }) => body && absentDevices(body)),

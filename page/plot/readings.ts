@@ -140,7 +140,9 @@ export function dataOf(source: PlotSource, range: PlotRange, devices: readonly D
     silences: kind === "state" ? silencesOf(devices[i], range) : undefined,
   }));
   const span = { from: first, to: Math.min(timesOf(range)[1], state.me.now_ms) };
-  const isOverTime = kind === "measurement" && devices.every(hasOwnTimes);
+  // A live plot shows no mean, and a hidden page misses readings.
+  const isOverTime = kind === "measurement" && source.source !== "live" &&
+    devices.every(hasOwnTimes);
   const traces = plain.map((trace) => isOverTime ? withMeanOverTime(trace, span) : trace).filter((
     { points, changes },
   ) => points.length + changes.length > 0)

@@ -301,11 +301,12 @@ class ColumnReader {
   }
 
   #absent({ by }: SeriesPlan, traces: readonly Trace[]): AbsentDevice[] {
-    const { source: { line }, devices: { known } } = this;
+    const { source: { line, field }, devices: { known } } = this;
     const [from] = timesOf(this.range);
     return [...Map.groupBy(known, namer(by, known))].map(([name, rows]) => ({
       name,
       lastAt: Math.max(...rows.map(timeOf)),
+      last: rows.length === 1 ? rows[0][field] : undefined,
       isStale: rows.every(({ _silent, _dead }) => _silent === 1 || _dead === 1),
     })).filter(({ name, lastAt }) =>
       lastAt < from && (line?.includes(name) ?? true) && !traces.some((each) => each.name === name)
@@ -327,7 +328,7 @@ class ColumnReader {
       if (kind === "measurement") traces.push(await checks.withPeaks(trace));
       else traces.push(kind === "counter" ? await checks.withGaps(trace) : trace);
     }
-    if (kind === "measurement" && isOneValue(table) && traces.length === 1) {
+    if (kind === "measurement" && table.single && traces.length === 1 && traces[0].rows?.topic) {
       this.#gaps ??= new ValueGaps(table, this.range);
       traces[0] = await this.#gaps.addedTo(traces[0], askedAt);
     }

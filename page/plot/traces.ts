@@ -26,8 +26,8 @@ export interface TracePoint {
   /** The times of the first and the last reading in a measurement's bucket. */
   readonly firstAt?: number;
   readonly lastAt?: number;
-  /** True if the next bucket has no reading, and `last` holds in it. */
-  readonly isHeldOn?: boolean;
+  /** The line stays level at `last` until this time. */
+  readonly heldUntil?: number;
   /** The figures of all readings but the one that stands out, if the rows were asked for them. */
   readonly others?: TracePoint;
   /** True for a counter's bar if the hour or day before it is known to have no readings. */
@@ -48,13 +48,21 @@ export interface Trace {
   readonly silences?: readonly TimeSpan[];
   /** The times in which the device said that it had no number. The last may end at `Infinity`. */
   readonly gaps?: readonly TimeSpan[];
+  /** The line begins level at a value from before the range, which `description` has not converted. */
+  readonly opening?: TimeSpan & { readonly raw: number };
   /** The times of the newest readings, unless the values are a table's column. */
   readonly lastTimes?: readonly number[];
   /**
    * The figures of all readings, if the points do not show them. With `ms`, `avg` is the mean over
-   * so much time, and otherwise that of the readings.
+   * so much time, and otherwise that of the readings. It leaves out `gapMs`.
    */
-  readonly totals?: { count: number; avg?: number; ms?: number; isEstimate?: boolean };
+  readonly totals?: {
+    count: number;
+    avg?: number;
+    ms?: number;
+    gapMs?: number;
+    isEstimate?: boolean;
+  };
   /** The conditions that select the device's rows, if the values are a table's column. */
   readonly rows?: Query;
   /** The topic on which a Sparkplug sender has further rows. */
@@ -69,6 +77,8 @@ export interface Trace {
 export interface AbsentDevice {
   readonly name: string;
   readonly lastAt: number;
+  /** That reading as it is stored, if it is known. */
+  readonly last?: Cells[string];
   /** True if its next reading is known to be overdue. */
   readonly isStale: boolean;
 }

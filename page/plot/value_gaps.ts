@@ -34,7 +34,14 @@ export class ValueGaps {
     const from = this.#readUpTo ?? startOfSearch(trace.points) ?? edge;
     if (from < Number(query.to ?? Infinity)) {
       const { rows } = await askInTime<QueryAnswer>(
-        withQuery(route, { ...table.selection, ...query, from, values, _runs: "presence" }),
+        withQuery(route, {
+          ...table.selection,
+          ...trace.rows,
+          ...query,
+          from,
+          values,
+          _runs: "presence",
+        }),
       );
       this.#runs = [
         ...this.#runs.filter((row) => timeOf(row) < from),

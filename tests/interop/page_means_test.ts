@@ -15,7 +15,14 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
     - {filter: plugs/+, table: plugs, retention_period: 30d, columns: {power: REAL},
        rollups: [{table: plugs_hourly, every: 1h, by: [_topic], values: [power]}]}
     - {filter: mixed/+, table: mixed, retention_period: 30d, columns: {power: REAL},
-       rollups: [{table: mixed_hourly, every: 1h, by: [], values: [power]}]}`,
+       rollups: [{table: mixed_hourly, every: 1h, by: [], values: [power]}]}
+    - {filter: meters/+, table: meters, columns: {power: REAL}}
+    - filter: probe/+
+      table: probe
+      store_cleared: true
+      columns: {number: {type: REAL, from: payload}, text: {type: TEXT, from: payload}}
+values:
+  - {topic: meters/heater, field: power, unit: kW, scale: 0.001}`,
   );
   const today = Math.floor(Date.now() / DAY) * DAY;
   const [recent, old] = [today - 3 * DAY, today - 100 * DAY];
@@ -38,6 +45,13 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
       insert(topic, day + 13 * HOUR, 0);
     }
   }
+  [[-4, 0], [2, 2_000], [6, 0], [14, 2_000]]
+    .forEach(([hour, power]) => insert("meters/heater", recent + hour * HOUR, power));
+  for (let i = 0; i < 72; i++) insert("meters/dead", recent + i * 5 * MINUTE, 90 + i % 2);
+  const single = database.prepare("INSERT INTO probe (_topic, _received_at, doc) VALUES (?, ?, ?)");
+  [10, null, 20].forEach((payload, i) =>
+    single.run("probe/a", recent + i * 20 * MINUTE, JSON.stringify({ payload }))
+  );
   database.exec("COMMIT");
   await start.broker.startAgain();
   const behind = database.prepare("SELECT 1 FROM saguin_rollups WHERE up_to = 0");
@@ -65,6 +79,36 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
     database.exec("UPDATE plugs_hourly SET power_held = NULL");
     await show("plugs", old, old + 3 * DAY);
     await browser.until("#plot", "mean \\(estimate\\) \\d[^]*are an estimate");
+  });
+
+  await t.step("the line holds what the mean counts", async () => {
+    // In the middle of this range, the heater is nearer to its next start than to its stop.
+    await show("meters&topic=meters/heater", recent + 4 * HOUR, recent + 20 * HOUR);
+    await browser.until("#plot .figures", "min 0 kWmean 1 kWmax 2 kWvalues 2$");
+    await browser.hover("#plot .chart");
+    await browser.until("#plot .reading", "^0 kW");
+  });
+
+  await t.step("an empty range names the reading before it", async () => {
+    await show("meters&topic=meters/heater", recent + 15 * HOUR, recent + 16 * HOUR);
+    await browser.until("#plot .empty", "The last was 2 kW, at .*14:00");
+  });
+
+  await t.step("the plot says how much time the mean leaves out", async () => {
+    await show("meters&topic=meters/dead", recent, recent + DAY);
+    await browser.until("#plot", "gaps, which are 75% of the time");
+  });
+
+  await t.step("lines of different units have no common figures", async () => {
+    await show("meters", recent, recent + DAY);
+    await browser.until("#plot .figures", "last valuesvalues 75$");
+  });
+
+  await t.step("a time without a number is left out, also if no topic is chosen", async () => {
+    await browser.evaluate(
+      `location.hash = "tables?table=probe&field=number&from=${recent}&to=${recent + HOUR}"`,
+    );
+    await browser.until("#plot .figures", "mean 15max");
   });
 
   await t.step("a line of several devices has the mean of readings", async () => {

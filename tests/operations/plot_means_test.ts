@@ -24,6 +24,18 @@ const HEALTHY = {
   // It reports only when it starts or stops, and runs for up to five hours.
   pump: steps(T0 - HOUR, END - 5 * HOUR, 11 * HOUR, (i) => (1 + i % 5) * HOUR)
     .flatMap(([at, ms]) => [[at, 750], [at + ms, 0]]),
+  // Its standby is far from zero.
+  television: steps(T0 - 10 * HOUR, END - 3 * HOUR, DAY, () => 0).flatMap(([at]) => [
+    ...steps(at, at + 3 * HOUR, MINUTE, (i) => 111 + i % 19),
+    [at + 3 * HOUR, 15],
+  ]),
+  // It reports often while its power changes, and not in the two or three hours of full power.
+  heater: steps(T0 - 7 * HOUR, END - 4 * HOUR, DAY, (i) => (2 + i % 2) * HOUR).flatMap((
+    [at, ms],
+  ) => [
+    ...steps(at, at + 200_000, 10_000, (i) => 100 * (i + 1)),
+    [at + ms, 0],
+  ]),
 };
 
 Deno.test("a plot's mean over time", async (t) => {
@@ -55,6 +67,7 @@ Deno.test("a plot's mean over time", async (t) => {
   for (const [name, history] of Object.entries(HEALTHY)) {
     await t.step(`is right for a ${name}, in the legend and in the line`, async () => {
       for await (const { totals, points, bucketMs } of plotted(name, history)) {
+        assert.equal(totals.gapMs, 0);
         assertNear(totals.avg, directMean(history, T0, END), 0.001);
         for (const { at, value } of bucketMs < HOUR ? [] : points) {
           assertNear(value, directMean(history, at, at + bucketMs), 0.001);
@@ -90,4 +103,52 @@ Deno.test("a wrong clock adds no time to a plot's mean, nor does a time without 
   const hour = [[T0, 100], [T0 + HOUR / 2, 0]];
   assert.equal(meanOf([[12_000, 0], ...hour, [T0 + 300 * DAY, 7]]), 50);
   assert.equal(meanOf(hour, [{ from: T0 + 40 * MINUTE, to: Infinity }]), 75);
+});
+
+function overTime(history, to, before?) {
+  const points = history.map(([at, value]) => bucketPoint(at, [value]));
+  return withMeanOverTime({ points }, { from: T0, to }, { bucketMs: MINUTE, before });
+}
+
+Deno.test("a silence at full load is a gap", async (t) => {
+  await t.step("if a plug that reports every five minutes dies", () => {
+    const history = steps(T0, T0 + 4 * DAY, 5 * MINUTE, (i) => i % 12 < 4 ? 90 : 2);
+    const { avg, gapMs } = overTime([...history, [T0 + 4 * DAY, 1_800]], T0 + 7 * DAY).totals;
+    assert.equal(avg.toFixed(1), "32.9");
+    assert.equal(gapMs, 3 * DAY - 5 * MINUTE);
+  });
+
+  const shift = (at) => steps(at, at + 8 * HOUR, MINUTE, (i) => i === 0 ? 0 : 2_000);
+  await t.step("if the main switch is turned off each evening", () => {
+    const history = [0, 1, 2, 3].flatMap((day) => shift(T0 + day * DAY));
+    assert.equal(overTime(history, T0 + 4 * DAY).totals.gapMs, 4 * 16 * HOUR);
+  });
+
+  await t.step("if the power is cut once", () => {
+    const history = [...shift(T0), ...shift(T0 + 11 * HOUR)];
+    assert.equal(overTime(history, T0 + 19 * HOUR).totals.gapMs, 3 * HOUR);
+  });
+});
+
+Deno.test("a line stays level", async (t) => {
+  await t.step("for a timer, from the start of the range to its end", () => {
+    const history = steps(T0 + 2 * HOUR, T0 + DAY, 6 * HOUR, (i) => i % 2 ? 0 : 2_000);
+    const { opening, points } = overTime(history, T0 + DAY, { at: T0 - 4 * HOUR, last: 0 });
+    assert.deepEqual(opening, { raw: 0, from: T0, to: T0 + 2 * HOUR - MINUTE });
+    const ends = [...history.slice(1).map(([at]) => at - MINUTE), T0 + DAY];
+    assert.deepEqual(points.map(({ heldUntil }) => heldUntil), ends);
+  });
+
+  await t.step(
+    "but not for a thermometer, although it repeats, loses messages and has outages",
+    () => {
+      const history = steps(T0 + 5 * MINUTE, T0 + DAY, 10 * MINUTE, (i) => 20 + i % 5 / 10)
+        .filter((_, i) => i % 4 !== 3 && i % 50 < 35).flatMap((
+          [at, value],
+        ) => [[at, value], [at + 300, value]]);
+      const { opening, points } = overTime(history, T0 + DAY, { at: T0 - 5 * MINUTE, last: 20 });
+      assert.equal(opening, undefined);
+      assert.deepEqual(points.filter(({ heldUntil }) => heldUntil), []);
+    },
+  );
 });
