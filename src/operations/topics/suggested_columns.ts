@@ -29,8 +29,9 @@ import { DEEPEST, isListItem, isSameField, numberOf, type PayloadValue } from ".
 const MOST_COLUMNS = 32;
 const LONGEST_COLUMN = 30;
 
-/** The number of items of a JSON array that are examined, and of those that are plain values. */
+/** The number of items of a JSON array that are always examined. */
 const MOST_ITEMS = 8;
+/** A list with more plain values is a buffer, such as raw bytes or a spectrum. */
 const MOST_PLAIN_ITEMS = 32;
 
 const PLAIN_PATH = /^[A-Za-z]\w*(\.[A-Za-z]\w*)?$/;
@@ -69,18 +70,28 @@ export interface WantedField {
   readonly stored: readonly (PayloadLayout["keys"] & { readonly rows: DatedDocuments })[];
 }
 
+/** Returns 0 for a named field, 1 for one of the first items of a list, and 2 for a later one. */
+function rankOf(from: string): number {
+  if (!isListItem(from)) return 0;
+  return parseInt(from.slice(from.lastIndexOf("[") + 1)) < MOST_ITEMS ? 1 : 2;
+}
+
 /** @param only the name of the one field to return */
 function fieldsOf(documents: DatedDocuments, ofTags = false, only?: string) {
   const ownTime = ofTags ? TAG_TIME : OWN_TIME;
   const fields = new Map<string, SampledField>();
-  const counts = { named: 0, items: 0 };
+  const counts = [0, 0, 0];
+  const buffers = new Set<string>();
   const walk = (value: unknown, path: DocumentPath, atMs: number) => {
     // A tag of bad quality has no value, but needs the column for its next one.
     const isAbsent = ofTags && (value === null || value === "") && isTagValue(pathText(path));
     if (value === null && !isAbsent || value === undefined || path.length > DEEPEST) return;
     if (typeof value === "object" && value !== null) {
+      const isBuffer = only === undefined && Array.isArray(value) &&
+        value.length > MOST_PLAIN_ITEMS;
+      if (isBuffer) buffers.add(pathText(path));
       const members = Array.isArray(value)
-        ? value.slice(0, MOST_PLAIN_ITEMS).entries().filter(([i, item]) =>
+        ? (isBuffer ? value.slice(0, MOST_ITEMS) : value).entries().filter(([i, item]) =>
           i < MOST_ITEMS || typeof item !== "object"
         )
         : Object.entries(value);
@@ -89,7 +100,7 @@ function fieldsOf(documents: DatedDocuments, ofTags = false, only?: string) {
     }
     const from = pathText(path);
     if (only !== undefined && !isSameField(from, only)) return;
-    if (!fields.has(from) && counts[isListItem(from) ? "items" : "named"]++ < MOST_FIELDS) {
+    if (!fields.has(from) && counts[rankOf(from)]++ < MOST_FIELDS) {
       fields.set(from, { from, path, values: [], timely: 0, clocked: 0 });
     }
     if (isAbsent) return;
@@ -103,7 +114,10 @@ function fieldsOf(documents: DatedDocuments, ofTags = false, only?: string) {
     if (time !== null && Math.abs(time - atMs) < CLOCK_SLACK_MS) field.timely++;
   };
   for (const [document, atMs] of documents) walk(document, [], atMs);
-  return [...fields.values()];
+  // A buffer may be shorter in some messages.
+  return [...fields.values()].filter(({ from, path }) =>
+    rankOf(from) < 2 || !buffers.has(pathText(path.slice(0, -1)))
+  );
 }
 
 /** Returns the wanted field if the sample lacks it, and a row of the same layout has it. */
@@ -119,21 +133,20 @@ function missingField(
 }
 
 /**
- * Returns the first of `fields` that fit into a table beside the columns that it `has`. The items of
- * lists get only the room that named fields leave, and take none from those.
+ * Returns the first of `fields` that fit into a table beside the columns that it `has`. Fields of
+ * each rank get only the room that the ranks before it leave, and take none from those.
  */
 export function withinRoom<T extends { readonly from: string }>(
   fields: readonly T[],
   has: readonly { readonly from: string }[] = [],
 ): Set<T> {
-  const isNamed = ({ from }: { readonly from: string }) => !isListItem(from);
-  const first = (some: readonly T[], taken: number) =>
-    some.slice(0, Math.max(0, MOST_COLUMNS - taken));
-  const named = first(fields.filter(isNamed), has.filter(isNamed).length);
-  return new Set([
-    ...named,
-    ...first(fields.filter((it) => !isNamed(it)), has.length + named.length),
-  ]);
+  const fitting: T[] = [];
+  for (const rank of [0, 1, 2]) {
+    const taken = fitting.length + has.filter(({ from }) => rankOf(from) <= rank).length;
+    const ofRank = fields.filter(({ from }) => rankOf(from) === rank);
+    fitting.push(...ofRank.slice(0, Math.max(0, MOST_COLUMNS - taken)));
+  }
+  return new Set(fitting);
 }
 
 function valuesByPath(row: unknown): Map<string, PayloadValue> {

@@ -63,7 +63,7 @@ Deno.test("the last message comes with those before it that have further fields"
 
 Deno.test("a list's first 32 plain values can be saved, and crowd out no named field", async () => {
   await using server = await start();
-  await server.publish(["wallbox/nrg", list(40)]);
+  await server.publish(["wallbox/nrg", list(32)]);
   assert.deepEqual(
     pathsOf(await server.page.save("wallbox/nrg")),
     list(32).map((_, i) => `payload[${i}]`),
@@ -82,4 +82,20 @@ Deno.test("a list's first 32 plain values can be saved, and crowd out no named f
   await server.publish(["meter/a", { ...lists, power: 1, volts: 2 }]);
   const grown = pathsOf(await server.page.saveField("meter/a", "j[31]"));
   assert.deepEqual(grown.slice(32).sort(), ["j[31]", "power", "volts"]);
+});
+
+Deno.test("a long list crowds out no short one, and a buffer's later items need a choice", async () => {
+  await using server = await start();
+  const itemsOf = (route, name) => pathsOf(route).filter((it) => it.startsWith(`${name}[`)).length;
+  await server.publish(["bms/a", { cells: list(16), bal: list(16), temps: list(4), soc: 80 }]);
+  const bms = await server.page.save("bms/a");
+  assert.deepEqual(["cells", "bal", "temps"].map((name) => itemsOf(bms, name)), [16, 11, 4]);
+
+  await server.publish(["motor/a", { fft: list(64), acc: list(3) }]);
+  const motor = await server.page.save("motor/a");
+  assert.deepEqual([itemsOf(motor, "fft"), itemsOf(motor, "acc")], [8, 3]);
+  for (const field of ["fft[11]", "fft[35]"]) await server.page.saveField("motor/a", field);
+  await server.publish(["motor/a", { fft: list(64) }]);
+  assert.deepEqual(server.sql(`SELECT max(fft_11 + fft_35) FROM ${motor.table}`), [47]);
+  assert.equal(itemsOf(await server.page.saveField("motor/a", "fft[63]"), "fft"), 11);
 });
