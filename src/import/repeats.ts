@@ -65,10 +65,18 @@ export class Repeats {
     return rows.filter((row) => !repeats.has(row));
   }
 
-  #repeats({ topic, fields }: ImportedRow, doc: string): boolean {
+  #repeats({ topic, fields, doc }: ImportedRow, storedDoc: string): boolean {
     const { documents, table } = this;
-    const stored = new RowValues(topic, withInvalidValues(doc));
-    const has = (path: DocumentPath) => stored.found({ path, decimalComma: false }) !== null;
+    const [stored, storedAsSent, own, ownAsSent] = [storedDoc, doc]
+      .flatMap((it) => [it, withInvalidValues(it)]).map((it) => new RowValues(topic, it));
+    const has = (path: DocumentPath) => {
+      const source = { path, decimalComma: false };
+      if (stored.found(source) !== null) return true;
+      // An invalid value keeps out only the same invalid value, so that a good one can follow it.
+      const invalid = storedAsSent.found(source);
+      return invalid !== null && own.found(source) === null &&
+        `${invalid}` === `${ownAsSent.found(source)}`;
+    };
     const values = [...fields.keys()].filter((field) =>
       !table.unique!.includes(documents.columnOf(field)?.name ?? "")
     );

@@ -109,8 +109,9 @@ export async function assertPlausible(url?: string): Promise<void> {
   assert.match(await imports([1, 5], [2, 85]), /Imported 2 rows.*implausible value.*line 3/s);
   assert.match(await imports([1, 5], [2, 85]), /Imported 0 rows.*an earlier import/s);
   assert.match(await imports([2, 85], [3, 6]), /Imported 1 row.*repeat a stored reading/s);
+  assert.match(await imports([2, 7]), /Imported 1 row/);
   await site.broker.startAgain();
-  assert.deepEqual(await temps("cold", "topic=cold/old"), [-127, 5, 6]);
+  assert.deepEqual(await temps("cold", "topic=cold/old"), [-127, 5, 7, 6]);
   const { alerts } = await site.get("alerts");
   assert.equal(alerts.filter(({ state }) => state === "firing").length, tables.length);
 }
