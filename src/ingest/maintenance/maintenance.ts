@@ -16,6 +16,7 @@ import { hadImportsAtStart, oldestImported } from "./imported.ts";
 import { expiredOf, forgetPasses, isUndo, type KeptSpan, spansOf } from "./undo.ts";
 import { removeChosen } from "./removal.ts";
 import { IdleTables } from "../rollups/idle_tables.ts";
+import { RepairBudget } from "../rollups/repair_budget.ts";
 import { KeptRollup } from "../rollups/rollup.ts";
 import type { WaitingRows } from "../../broker/publishing/waiting_rows.ts";
 import { UndatedRetention } from "../../broker/undated.ts";
@@ -58,6 +59,7 @@ export class IngestMaintenance {
   /** The tables whose rollups are updated periodically. */
   readonly #started = new Set<number>();
   readonly #idle: IdleTables;
+  readonly #repairBudget = new RepairBudget();
   #stopped = false;
 
   constructor(
@@ -238,7 +240,9 @@ export class IngestMaintenance {
     const now = toMilliseconds(clock.wall());
     const isDue = (table: number) =>
       this.waiting.endOf(table) !== undefined ||
-      this.rollups[table].some((kept) => kept.isDue(now) || kept.repairs.isDue(clock.monotonic()));
+      this.rollups[table].some((kept) =>
+        kept.isDue(now) || kept.repairs.isDue(clock.monotonic(), this.#repairBudget)
+      );
     const changed = await this.#idle.takeChanged(isDue);
     for (const table of this.#stopped ? [] : changed) void this.#keepRollups(table, 0);
     this.#after(ROLLUP_EVERY_MS, () => this.#watchIdle());
@@ -274,7 +278,8 @@ export class IngestMaintenance {
     });
     if (said) log.info("a rollup is filled", { table: name });
     // All rows are counted even if this fails, so retention need not wait for it.
-    const repair = () => kept.repairMeans(this.provider, clock).catch(unlessFull);
+    const repair = () =>
+      kept.repairMeans(this.provider, clock, this.#repairBudget).catch(unlessFull);
     await this.#attempt(`means in rollup ${name}`, repair);
   }
 

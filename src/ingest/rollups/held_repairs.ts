@@ -2,7 +2,8 @@
  * Computes the mean over time of a bucket again after a late row has landed between its readings.
  * Until then, and for good if some of its rows are deleted, that mean is an estimate.
  */
-import type { Clock } from "../../platform/time/clock.ts";
+import type { Buckets } from "../../platform/time/buckets.ts";
+import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type { BucketSpan, Cell, RollupRow, RollupState } from "../../storage/contract/ingest.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
@@ -13,11 +14,19 @@ import { EVERY_ROW, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { scanPlaced } from "../queries/early_times.ts";
 import { MOST_PIECES } from "../queries/held_pieces.ts";
 import { Groups, Tally } from "../queries/tally.ts";
+import type { RepairBudget } from "./repair_budget.ts";
 import type { RollupSource } from "./source.ts";
 
-/** Some devices are always out of order, so repairs get only a small share of the time. */
+/** Some devices are always out of order, so a rollup rests longer after each repair. */
 const SHORTEST_REST_MS = 10_000;
-const REST_FACTOR = 200;
+const REST_GROWTH = 6;
+const LONGEST_REST_MS = 3_600_000;
+/** After this long without a need for repair, the rests begin again with the shortest. */
+const CALM_MS = 600_000;
+
+/** A rest ends this long after the open bucket, but short buckets are repaired several at once. */
+const AFTER_CLOSE_MS = 60_000;
+const SHORTEST_CUT_REST_MS = 300_000;
 
 const MOST_BUCKETS_A_PART = 5_000;
 /** A part with more groups than this reads the rows of all. */
@@ -30,22 +39,39 @@ export class HeldRepairs {
   #span: BucketSpan | undefined;
   /** What a restart would find. It is null until the notes have been read. */
   #noted: BucketSpan | undefined | null = null;
-  #dueAt = -Infinity;
+  #restMs = 0;
+  #restsUntil = -Infinity;
+  #last: { readonly firstBucket: number; readonly at: number } | undefined;
+  /** True from the end of a rest until the budget allows the repair. */
+  #isQueued = false;
 
-  constructor(private readonly rollup: string) {}
+  constructor(
+    private readonly rollup: string,
+    private readonly buckets: Buckets,
+  ) {}
 
   add(span: BucketSpan | undefined): void {
-    if (span !== undefined) this.#span = widened(widened(this.#span, span[0]), span[1]);
+    if (span === undefined) return;
+    this.#span = widened(widened(this.#span, span[0]), span[1]);
+    // A backlog in older buckets need not wait for the device that is always out of order.
+    if (this.#last !== undefined && span[0] < this.#last.firstBucket) {
+      this.#restsUntil = this.#last.at + SHORTEST_REST_MS;
+    }
   }
 
-  isDue(monotonic: number): boolean {
-    return this.#span !== undefined && monotonic >= this.#dueAt;
+  /** Queues in `budget` once the rollup's own rest is over. */
+  isDue(monotonic: number, budget: RepairBudget): boolean {
+    if (this.#span === undefined || monotonic < this.#restsUntil) return false;
+    if (!this.#isQueued && monotonic > this.#restsUntil + CALM_MS) this.#restMs = 0;
+    this.#isQueued = true;
+    return budget.allows(this.rollup, monotonic);
   }
 
   /** Runs `repair` if it is due. One that must wait is noted for a restart. */
   async run(
     provider: Provider,
-    clock: Pick<Clock, "monotonic">,
+    clock: Clock,
+    budget: RepairBudget,
     repair: (span: BucketSpan) => Promise<void>,
   ): Promise<void> {
     const open = () => NoteStore.open(provider, ROLLUP_DISORDER);
@@ -60,22 +86,31 @@ export class HeldRepairs {
       this.#noted = notes.length > 0 ? this.#span : undefined;
     }
     const span = this.#span;
-    const began = clock.monotonic();
     if (span === undefined) return;
-    if (!this.isDue(began)) {
+    const isRepaired = this.isDue(clock.monotonic(), budget) &&
+      await budget.spend(
+        this.rollup,
+        clock,
+        () => repair(span).finally(() => this.#rest(clock, span)),
+      );
+    if (!isRepaired) {
       if (`${span}` === `${this.#noted}`) return;
       this.#noted = span;
       return await (await open()).write([this.rollup, ...span].join("/"), true);
     }
-    try {
-      await repair(span);
-    } finally {
-      const ended = clock.monotonic();
-      this.#dueAt = ended + Math.max(SHORTEST_REST_MS, REST_FACTOR * (ended - began));
-    }
     this.#span = undefined;
     if (this.#noted !== undefined) await (await open()).remove(await stored());
     this.#noted = undefined;
+  }
+
+  #rest(clock: Clock, [firstBucket]: BucketSpan): void {
+    const { buckets } = this;
+    const [at, now] = [clock.monotonic(), toMilliseconds(clock.wall())];
+    const untilClosed = buckets.end(buckets.start(now)) + AFTER_CLOSE_MS - now;
+    this.#restMs = Math.min(LONGEST_REST_MS, REST_GROWTH * this.#restMs || SHORTEST_REST_MS);
+    this.#restsUntil = at + Math.min(this.#restMs, Math.max(SHORTEST_CUT_REST_MS, untilClosed));
+    this.#last = { firstBucket, at };
+    this.#isQueued = false;
   }
 }
 

@@ -20,6 +20,7 @@ import { covers } from "../../topics/filter.ts";
 import { scanPlaced, timestampColumn } from "../queries/early_times.ts";
 import { estimatedBuckets, HeldRepairs } from "./held_repairs.ts";
 import { placeOnce } from "./placed.ts";
+import type { RepairBudget } from "./repair_budget.ts";
 import { wholeBuckets } from "./refill.ts";
 import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { RollupCorrections } from "./corrections.ts";
@@ -69,7 +70,7 @@ export class KeptRollup {
     temporaryFolder?: string,
   ) {
     this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
-    this.repairs = new HeldRepairs(rollup.name);
+    this.repairs = new HeldRepairs(rollup.name, this.buckets);
     this.#source = new RollupSource(rollup, this.buckets, table, store, temporaryFolder);
   }
 
@@ -170,8 +171,8 @@ export class KeptRollup {
   }
 
   /** Computes the means over time that late rows have made estimates, if it is time to. */
-  repairMeans(provider: Provider, clock: Pick<Clock, "monotonic">): Promise<void> {
-    return this.repairs.run(provider, clock, async (span) => {
+  repairMeans(provider: Provider, clock: Clock, budget: RepairBudget): Promise<void> {
+    return this.repairs.run(provider, clock, budget, async (span) => {
       const state = await this.#known();
       for await (const rows of estimatedBuckets(this.#source, state, span)) {
         await this.#change(rows, false, state, "hold");
