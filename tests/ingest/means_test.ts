@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { MOST_PIECES } from "../../src/ingest/queries/held_pieces.ts";
 import { Tally } from "../../src/ingest/queries/tally.ts";
+import { HeldRepairs } from "../../src/ingest/rollups/held_repairs.ts";
+import { RepairBudget } from "../../src/ingest/rollups/repair_budget.ts";
+import { Buckets, Zone } from "../../src/platform/time/buckets.ts";
+import { fromMilliseconds } from "../../src/platform/time/clock.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { rollupState } from "../../src/storage/sqlite/tables/rollup_rows.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
@@ -8,9 +12,13 @@ import { openDatabase } from "../support/database.ts";
 import {
   assertLateRowsAreRepaired,
   assertMeansAreDirectSums,
+  HOUR,
   HOURLY,
+  MINUTE,
   PLUGS,
+  plugsOn,
   releasedRollup,
+  T0,
 } from "./means.ts";
 
 Deno.test("the mean over time is the direct sum, from rows and from a rollup", async () => {
@@ -60,4 +68,103 @@ Deno.test("on a full disk a rollup opens without the column, and gets it later",
   database.exec("PRAGMA max_page_count = 100000");
   createIngestTables(database, tables);
   assert.deepEqual(rollupState(database, "hourly").held, values);
+});
+
+/** Returns a database whose rollup is as release 0.8.0 made it, after a user has run `sql`. */
+function releasedWith(sql: string) {
+  const database = openDatabase(":memory:");
+  createIngestTables(database, [PLUGS]);
+  database.exec(`ALTER TABLE hourly DROP COLUMN power_held;
+    CREATE TABLE archive AS SELECT * FROM hourly; ${sql}`);
+  return database;
+}
+
+Deno.test("a rollup waits for its column while a user's SQL counts on its width", () => {
+  const trigger = (body) => `CREATE TRIGGER mine AFTER INSERT ON hourly BEGIN ${body}; END`;
+  const union = "UNION ALL SELECT * FROM archive";
+  for (
+    const [sql, isHarmless] of [
+      [trigger("INSERT INTO archive SELECT * FROM hourly WHERE _id = new._id"), false],
+      [`CREATE VIEW mine AS SELECT h.* FROM "Hourly" h ${union}`, false],
+      [`CREATE VIEW mine AS SELECT /* all */ * FROM hourly ${union}`, false],
+      [
+        `CREATE VIEW v AS SELECT * FROM hourly; CREATE VIEW mine AS SELECT * FROM v ${union}`,
+        false,
+      ],
+      ["CREATE VIEW mine AS SELECT * FROM hourly WHERE power_max > 9", true],
+      ["CREATE VIEW mine AS SELECT count(*), power_sum * 2 FROM hourly UNION SELECT 1, 2", true],
+      [`CREATE VIEW hourly_old AS SELECT * FROM archive ${union}`, true],
+      [trigger("INSERT INTO archive(_id) VALUES (new._id * 2)"), true],
+    ]
+  ) {
+    using database = releasedWith(sql);
+    const said = [];
+    createIngestTables(database, [PLUGS], [PLUGS], (_, fields) => said.push(fields));
+    assert.deepEqual(rollupState(database, "hourly").held, isHarmless ? ["power"] : [], sql);
+    assert.equal(said.length, isHarmless ? 0 : 1);
+    database.exec("INSERT INTO hourly(_bucket) VALUES (0)");
+    if (isHarmless) continue;
+    assert.match(said[0].error, /(view|trigger) mine/);
+    database.exec(said[0].sql);
+    assert.deepEqual(rollupState(database, "hourly").held, ["power"]);
+  }
+});
+
+Deno.test("a user's column with the name of a mean stays the user's", () => {
+  for (const type of ["TEXT", "REAL DEFAULT 1"]) {
+    using database = releasedWith(`ALTER TABLE hourly ADD COLUMN power_held ${type}`);
+    createIngestTables(database, [PLUGS]);
+    assert.deepEqual(rollupState(database, "hourly").held, []);
+  }
+});
+
+Deno.test("a bucket that keeps getting late rows is repaired seldom, and ends right", async () => {
+  await using house = await openProvider({ ingest: [PLUGS] });
+  const plugs = plugsOn(house.provider);
+  const isExact = async () => !(await plugs.ask("hourly", "a", { figures: ["held"] })).isEstimate;
+  await plugs.add("a", [T0, T0 + HOUR].flatMap((at) => [[at, 0], [at + 50 * MINUTE, 0]]));
+  await plugs.rollUp();
+  const repaired = [];
+  for (let second = 10; second <= 120; second += 10) {
+    await plugs.add("a", [[T0 + HOUR + 1000 * second, 100]]);
+    await plugs.rollUp(10_000);
+    if (await isExact()) repaired.push(second);
+  }
+  assert.deepEqual(repaired, [10, 20, 80]);
+  await plugs.rollUp(6 * MINUTE);
+  assert.ok(await isExact());
+
+  // A backlog in an older bucket does not wait for the long rest.
+  await plugs.add("a", [[T0 + MINUTE, 100]]);
+  await plugs.rollUp(10_000);
+  assert.ok(await isExact());
+});
+
+Deno.test("the repairs of all rollups share a budget, and each follows its bucket's end", async () => {
+  await using house = await openProvider({ ingest: [PLUGS] });
+  /** Returns when each rollup was repaired, in five hours of late rows. */
+  const repairTimes = async (rollups: number, takesMs: number) => {
+    let now = T0;
+    const clock = { monotonic: () => now, wall: () => fromMilliseconds(now) };
+    const [budget, hours] = [new RepairBudget(), new Buckets("1h", new Zone("UTC"))];
+    const all = Array.from({ length: rollups }, (_, i) => [new HeldRepairs(`r${i}`, hours), []]);
+    for (; now < T0 + 5 * HOUR; now += 10_000) {
+      for (const [repairs, times] of all) {
+        repairs.add([hours.start(now), hours.start(now)]);
+        if (!repairs.isDue(now, budget)) continue;
+        await repairs.run(
+          house.provider,
+          clock,
+          budget,
+          () => Promise.resolve(times.push(now += takesMs)),
+        );
+      }
+    }
+    return all.map(([, times]) => times);
+  };
+  const [alone] = await repairTimes(1, 0);
+  assert.deepEqual(alone.slice(5), [1, 2, 3, 4].map((hour) => T0 + hour * HOUR + MINUTE));
+  const counts = (await repairTimes(20, 100)).map(({ length }) => length);
+  // Five hours give nine seconds, and each rollup gets its turns.
+  assert.ok(counts.reduce((a, b) => a + b) <= 95 && Math.min(...counts) >= 4, `${counts}`);
 });

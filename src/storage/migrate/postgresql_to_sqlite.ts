@@ -8,6 +8,9 @@ import { columnTypes, hasTables, TABLES } from "../postgresql/schema/schema.ts";
 import { piecesOf, rowsOf, type Runner } from "../postgresql/client/statement.ts";
 import { ingestTablesIn } from "../postgresql/tables/schema.ts";
 import { REFUSE_UNFINISHED } from "../postgresql/schema/unfinished.ts";
+import { PLAIN_REAL_COLUMNS } from "../postgresql/tables/held_columns.ts";
+import { heldColumn } from "../tables/held.ts";
+import { lackingHeld } from "../tables/rollup_definition.ts";
 import { createRollup } from "../sqlite/tables/rollup_rows.ts";
 import { createIngestTables } from "../sqlite/tables/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/schema/amqp_schema.ts";
@@ -108,7 +111,10 @@ async function move(server: Runner, file: DatabaseSync, report: TableReport): Pr
         definition,
         name,
       );
-    await copy(server, file, name, report);
+    // A user's column may have the name of a mean over time.
+    const means = (await rowsOf(server, PLAIN_REAL_COLUMNS, name)).flat();
+    const others = lackingHeld(definition, means).map(heldColumn);
+    await copy(server, file, name, report, others);
   }
 }
 
@@ -117,12 +123,15 @@ async function copy(
   file: DatabaseSync,
   table: string,
   report: TableReport,
+  leftOut: readonly string[] = [],
 ): Promise<void> {
   // The schema is not upgraded, so it may lack a table or a column. Such a column gets its default.
   const stored = await columnTypes(server, table);
   if (stored.size === 0) return;
   const columns = file.prepare("SELECT name, type FROM pragma_table_info(?)").all(table)
-    .filter(({ name }) => stored.has(name as string)) as Record<string, string>[];
+    .filter(({ name }) =>
+      stored.has(name as string) && !leftOut.includes(name as string)
+    ) as Record<string, string>[];
   const sources = columns.map(({ name, type }) => quoted(name) + (type === "TEXT" ? "::text" : ""));
   const lengths = sources.filter((_, i) => /TEXT|BLOB/.test(columns[i].type)).map((source) =>
     `octet_length(${source})`

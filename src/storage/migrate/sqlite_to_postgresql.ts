@@ -28,6 +28,8 @@ import {
 } from "../postgresql/tables/schema.ts";
 import { tableOfRollup } from "../postgresql/tables/wide_rollup.ts";
 import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/schema/unfinished.ts";
+import { BUCKET } from "../tables/figures.ts";
+import { plainRealColumns } from "../sqlite/tables/rollup_rows.ts";
 import { heldColumn } from "../tables/held.ts";
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
 import { AMQP_TABLES } from "../sqlite/workers/schema/amqp_schema.ts";
@@ -301,12 +303,11 @@ class PostgresqlImport {
     const types = await columnTypes(this.server, table);
     const own = Object.hasOwn(TABLES, table);
     if (own && !hasProgressColumn(this.file)) types.delete(PROGRESS_COLUMN);
-    // A rollup of an earlier release lacks the columns for the means over time.
-    const there = [...this.#columns(table).keys()].map((name) => name.toLowerCase());
-    for (const column of own ? [] : types.keys()) {
-      if (column.endsWith(heldColumn("")) && !there.includes(column.toLowerCase())) {
-        types.delete(column);
-      }
+    // A rollup may lack the columns for the means over time, or have a user's of such a name.
+    const means = plainRealColumns(this.file, table);
+    for (const column of types.has(BUCKET) ? types.keys() : []) {
+      const isMean = column.endsWith(heldColumn("")) && !by.includes(column);
+      if (isMean && !means.includes(column)) types.delete(column);
     }
     const sources = [...types].map(([column, type]) => {
       const name = quoted(column);

@@ -33,6 +33,9 @@ export function extend(span: HeldSpan, next: Readonly<HeldSpan>): void {
 /** Beyond this many values, the further columns might not fit in a row of PostgreSQL. */
 const MOST_VALUES = 90;
 
+export const WITHOUT_HELD =
+  "a rollup cannot get its columns for the mean over time, which stays an estimate";
+
 export function heldColumn(value: string): string {
   return `${value}_held`;
 }
@@ -45,4 +48,14 @@ export function heldValues(by: readonly string[], values: readonly string[]): st
   const taken = by.map((name) => name.toLowerCase());
   if (values.length > MOST_VALUES) return [];
   return values.filter((value) => !taken.includes(heldColumn(value).toLowerCase()));
+}
+
+const SQL_COMMENT = /--.*|\/\*[^]*?\*\//g;
+const WILDCARD = /(\b(SELECT|DISTINCT|ALL)|[,.])\s*\*/i;
+
+/** Returns true if a user's SQL names `table`, and has a `*` that stands for all columns. */
+export function hasWildcardFor(sql: string, table: string): boolean {
+  // What looks like a comment may be inside a string, so both readings count.
+  return [sql, sql.replace(SQL_COMMENT, " ")].some((text) => WILDCARD.test(text)) &&
+    new RegExp(`(?<!\\w)${RegExp.escape(table)}(?!\\w)`, "i").test(sql);
 }

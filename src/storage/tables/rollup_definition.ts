@@ -51,18 +51,21 @@ export function storedValues({ values, removed = [] }: RollupDefinition): string
   return [...values, ...removed];
 }
 
-/** Returns the values that have their column for the mean over time, and those that still need it. */
-export function heldAmong(
-  definition: string,
-  columns: readonly string[],
-): { held: string[]; missing: string[] } {
+function wantingHeld(definition: string): string[] {
   const stored: RollupDefinition = JSON.parse(definition);
-  const wanted = heldValues(stored.by, storedValues(stored));
-  const held = wanted.filter((value) => columns.includes(heldColumn(value)));
-  return { held, missing: wanted.filter((value) => !held.includes(value)) };
+  return heldValues(stored.by, storedValues(stored));
 }
 
-/** @param columns those of the rollup's table */
+/** Returns the values that still need their column for the mean over time, if its name is free. */
+export function lackingHeld(definition: string, columns: readonly string[]): string[] {
+  const taken = new Set(columns.map((name) => name.toLowerCase()));
+  return wantingHeld(definition).filter((value) => !taken.has(heldColumn(value).toLowerCase()));
+}
+
+/**
+ * @param columns those of the rollup's table that are declared like a mean over time: a plain
+ *   floating-point number without a default. Any other one of such a name is a user's.
+ */
 export function stateOf(
   definition: string,
   columns: readonly string[],
@@ -73,7 +76,7 @@ export function stateOf(
   return {
     upTo,
     since: since ?? undefined,
-    held: heldAmong(definition, columns).held,
+    held: wantingHeld(definition).filter((value) => columns.includes(heldColumn(value))),
     ...unfilled && { unfilled },
     ...removed && { removed },
   };

@@ -103,3 +103,42 @@ Deno.test("a migration carries the means, and takes a rollup that lacks their co
     database.exec("ALTER TABLE hourly DROP COLUMN power_held");
   }
 });
+
+Deno.test("a user's trigger and a user's column keep working, with estimates", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS] });
+  await opened.sql("ALTER TABLE hourly DROP COLUMN power_held");
+  await opened.sql("CREATE TABLE archive AS SELECT * FROM hourly");
+  await opened.sql("GRANT ALL ON archive TO PUBLIC");
+  await opened.sql(`CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql
+    AS $$BEGIN INSERT INTO archive SELECT new.*; RETURN new; END$$`);
+  await opened.sql(
+    "CREATE TRIGGER mine AFTER INSERT ON hourly FOR EACH ROW EXECUTE FUNCTION keep()",
+  );
+  await opened.restart();
+  assert.match(opened.lines.pop(), /cannot get its columns.*trigger mine.*ADD COLUMN/);
+  assert.deepEqual(await heldIn(opened.provider, "a"), [40, true]);
+
+  await opened.sql("DROP TRIGGER mine ON hourly");
+  await opened.sql("ALTER TABLE hourly ADD COLUMN power_held float8 DEFAULT 7");
+  await opened.restart();
+  assert.deepEqual([await heldIn(opened.provider, "b"), opened.lines], [[40, true], []]);
+  assert.deepEqual([...await opened.sql("SELECT DISTINCT power_held FROM hourly")], [[7]]);
+
+  // A migration does not take it for a mean either.
+  await opened.provider.close();
+  const path = `${server.folder}/own_column.db`;
+  const stamp = { revision: "0123456789abcdef", now: 1n };
+  const report = { progress() {}, copied() {}, note() {} };
+  await postgresqlToSqlite(path, targetOf(server.url, opened.schema), stamp, report);
+  const counted = "SELECT count(power_held) AS means FROM hourly";
+  {
+    using database = openDatabase(path);
+    assert.equal(database.prepare(counted).get().means, 0);
+    database.exec(
+      "ALTER TABLE hourly DROP power_held; ALTER TABLE hourly ADD power_held DEFAULT 7",
+    );
+  }
+  const schema = server.schema();
+  await sqliteToPostgresql(path, targetOf(server.url, schema), stamp, report);
+  assert.deepEqual([...await server.sql(schema, counted)], [[0]]);
+});

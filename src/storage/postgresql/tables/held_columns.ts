@@ -2,8 +2,8 @@
 import { quoted } from "../../../config/ingest/names.ts";
 import type { IngestTable } from "../../../config/ingest/table.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
-import { heldColumn } from "../../tables/held.ts";
-import { heldAmong } from "../../tables/rollup_definition.ts";
+import { hasWildcardFor, heldColumn, WITHOUT_HELD } from "../../tables/held.ts";
+import { lackingHeld } from "../../tables/rollup_definition.ts";
 import { sqlState } from "../client/connection.ts";
 import { GatheringRunner } from "../client/gathering.ts";
 import { rowsOf, type Runner, type Statement } from "../client/statement.ts";
@@ -11,16 +11,24 @@ import type { PostgresqlTransactions } from "../client/transactions.ts";
 import { LIMIT_WAIT } from "../schema/progress_column.ts";
 import { isLockTimeout } from "./locks.ts";
 
-/** Selects a rollup's definition, the names of its columns, and its state. */
-export const STORED_ROLLUP = `SELECT definition, ARRAY(SELECT attname::text FROM pg_attribute
-    WHERE attrelid = to_regclass(quote_ident(name)) AND NOT attisdropped), up_to, since
-  FROM saguin_rollups WHERE name = $1`;
+const COLUMNS = `SELECT attname::text FROM pg_attribute
+  WHERE attrelid = to_regclass(quote_ident($1)) AND NOT attisdropped`;
+
+/** Selects the columns of a table that are declared like a mean over time. */
+export const PLAIN_REAL_COLUMNS =
+  `${COLUMNS} AND atttypid = 'float8'::regtype AND NOT atthasdef AND NOT attnotnull`;
 
 const PUBLISHED = "SELECT tablename FROM pg_publication_tables WHERE schemaname = current_schema()";
 
+const TRIGGERS = `SELECT tgname::text, relname::text, prosrc FROM pg_trigger
+  JOIN pg_class ON pg_class.oid = tgrelid JOIN pg_proc ON pg_proc.oid = tgfoid
+  WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
+    AND relnamespace = to_regnamespace(quote_ident(current_schema()))`;
+
 async function addition(runner: Runner, rollup: string): Promise<Statement | undefined> {
-  const [[definition, columns]] = await rowsOf(runner, STORED_ROLLUP, rollup);
-  const added = heldAmong(definition, columns).missing
+  const stored = `SELECT definition, ARRAY(${COLUMNS}) FROM saguin_rollups WHERE name = $1`;
+  const [[definition, columns]] = await rowsOf(runner, stored, rollup);
+  const added = lackingHeld(definition, columns)
     .map((value) => `ADD COLUMN ${quoted(heldColumn(value))} float8`);
   return added.length === 0 ? undefined : [`ALTER TABLE ${quoted(rollup)} ${added.join(", ")}`];
 }
@@ -35,11 +43,20 @@ export async function addHeldColumns(
   const additions = await Promise.all(rollups.map((name) => addition(reads, name)));
   if (!additions.some(Boolean)) return;
   const published = (await rowsOf(transactions, PUBLISHED)).flat();
+  const triggers = await rowsOf(transactions, TRIGGERS);
+  const obstacleOf = (rollup: string) => {
+    if (published.includes(rollup)) return "a logical replica would stop at it";
+    // A trigger on the rollup may hand the whole row to any function, so its text proves nothing.
+    const found = triggers.find(([, on, source]) =>
+      on === rollup || hasWildcardFor(source, rollup)
+    );
+    return found && `the trigger ${found[0]} might fail with them`;
+  };
   // A dump locks all tables, and the start must not wait for each.
   let lock: string | undefined;
   for (const [i, statement] of additions.entries()) {
     if (statement === undefined) continue;
-    let error = published.includes(rollups[i]) ? "a logical replica would stop at it" : lock;
+    let error = obstacleOf(rollups[i]) ?? lock;
     try {
       if (error === undefined) await transactions.send([LIMIT_WAIT, statement], []);
     } catch (refusal) {
@@ -48,11 +65,6 @@ export async function addHeldColumns(
       if (isLockTimeout(refusal)) lock = error;
     }
     if (error === undefined) continue;
-    log.warn("a rollup cannot get its columns for the mean over time, which stays an estimate", {
-      provider,
-      table: rollups[i],
-      error,
-      sql: statement[0],
-    });
+    log.warn(WITHOUT_HELD, { provider, table: rollups[i], error, sql: statement[0] });
   }
 }

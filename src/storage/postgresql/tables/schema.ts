@@ -24,6 +24,7 @@ import {
 import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql.ts";
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
+import { PLAIN_REAL_COLUMNS } from "./held_columns.ts";
 import { heldColumn, heldValues } from "../../tables/held.ts";
 import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
 import { ddl, dropColumn } from "../schema/ddl.ts";
@@ -222,20 +223,28 @@ async function changesOfValues(
   return [
     ...next.added.length === 0
       ? []
-      : addValues(table, { ...rollup, values: next.kept }, next.added),
+      : await addValues(runner, table, { ...rollup, values: next.kept }, next.added),
     ["UPDATE saguin_rollups SET definition = $2 WHERE name = $1", name, next.text],
   ];
 }
 
-function addValues(table: IngestTable, old: Rollup, added: readonly string[]): Statement[] {
+async function addValues(
+  runner: Runner,
+  table: IngestTable,
+  old: Rollup,
+  added: readonly string[],
+): Promise<Statement[]> {
   const name = quoted(old.name);
   const grown = { ...old, values: [...old.values, ...added] };
   if (!isWide(grown)) {
     // With very many values, a row has no room for their means over time.
     const staying = heldValues(old.by, grown.values);
     const going = heldValues(old.by, old.values).filter((value) => !staying.includes(value));
+    const own = going.length > 0 ? (await rowsOf(runner, PLAIN_REAL_COLUMNS, old.name)).flat() : [];
     return [
-      ...going.map((value) => dropColumn(old.name, heldColumn(value))),
+      ...going.map(heldColumn).filter((it) => own.includes(it)).map((it) =>
+        dropColumn(old.name, it)
+      ),
       ...appendValues(old.name, added),
     ];
   }

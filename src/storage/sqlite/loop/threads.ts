@@ -39,7 +39,7 @@ export class Threads {
     const link = new WorkerLink<Request>(
       spawn(workerName(role, provider)),
       this.died,
-      (said, fields) => log.info(said, { provider, path, ...fields }),
+      (said, fields, level) => log[level ?? "info"](said, { provider, path, ...fields }),
       this.damaged,
       this.failedChecksum,
     );

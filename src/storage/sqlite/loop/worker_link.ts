@@ -51,7 +51,7 @@ export class WorkerLink<Request> {
     failedChecksum?: (message: string) => void,
   ) {
     worker.onmessage = ({ data }) => {
-      if (data.said !== undefined) say?.(data.said, data.fields);
+      if (data.said !== undefined) say?.(data.said, data.fields, data.level);
       else if (data.damage !== undefined) damaged?.(data.damage);
       else if (data.failedChecksum !== undefined) failedChecksum?.(data.failedChecksum);
       else if (data.mailbox !== undefined) this.#mailbox = new Mailbox(data.mailbox);

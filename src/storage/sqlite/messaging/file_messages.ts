@@ -120,6 +120,7 @@ export interface Copied {
 export interface Said {
   readonly said: string;
   readonly fields: Readonly<Record<string, string | number>>;
+  readonly level?: "warn";
 }
 
-export type Say = (said: string, fields: Said["fields"]) => void;
+export type Say = (said: string, fields: Said["fields"], level?: Said["level"]) => void;

@@ -11,13 +11,14 @@ import { heldColumn, heldValues } from "../../tables/held.ts";
 import {
   definitionAfter,
   definitionOf,
-  heldAmong,
+  lackingHeld,
   redefine,
   stateOf,
 } from "../../tables/rollup_definition.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch, tableSql } from "./index_list.ts";
+import { whatCountsColumns } from "./wildcards.ts";
 import { arraysOf, cached } from "../workers/connection/statements.ts";
 
 /** Throws if the rollup exists, and differs in more than its values. */
@@ -43,7 +44,8 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
   const columns = [
     ...by.map((column) => `${quoted(column)} ${storedType(types.get(column)!)}`),
     ...columnsOfValues(values),
-    ...heldValues(by, values).map(heldSql),
+    // A user's view outlives a rollup that was dropped to be filled again.
+    ...whatCountsColumns(database, name) ? [] : heldValues(by, values).map(heldSql),
   ];
   run(
     `CREATE TABLE ${quoted(name)}(_id INTEGER PRIMARY KEY, ${BUCKET} INTEGER NOT NULL, ${
@@ -79,11 +81,15 @@ function columnNames(database: DatabaseSync, table: string): string[] {
     .map(({ name }) => `${name}`);
 }
 
+export function plainRealColumns(database: DatabaseSync, table: string): string[] {
+  const sql = `SELECT name FROM pragma_table_info(?)
+    WHERE type = 'REAL' AND dflt_value IS NULL AND NOT "notnull"`;
+  return cached(database, sql).all(table).map(({ name }) => `${name}`);
+}
+
 /** Returns the columns for the mean over time that a rollup lacks, unless their names are taken. */
 export function missingHeldColumns(database: DatabaseSync, table: string): NewColumns[] {
-  const there = columnNames(database, table);
-  const definitions = heldAmong(storedDefinition(database, table)!, there).missing
-    .filter((value) => !there.some((it) => it.toLowerCase() === heldColumn(value).toLowerCase()))
+  const definitions = lackingHeld(storedDefinition(database, table)!, columnNames(database, table))
     .map(heldSql);
   return definitions.length === 0 ? [] : [{ table, sql: tableSql(database, table), definitions }];
 }
@@ -136,7 +142,7 @@ export function rollupState(database: DatabaseSync, name: string): RollupState {
   const row = cached(database, "SELECT * FROM saguin_rollups WHERE name = ?").get(name)!;
   return stateOf(
     row.definition as string,
-    columnNames(database, name),
+    plainRealColumns(database, name),
     row.up_to as number,
     row.since as number | null,
   );

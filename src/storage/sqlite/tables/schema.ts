@@ -7,6 +7,7 @@ import {
   type IngestTable,
   type TableIndex,
 } from "../../../config/ingest/table.ts";
+import { WITHOUT_HELD } from "../../tables/held.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { definitionOf, indexedColumns, isMadeHere } from "./column_sql.ts";
 import { upgradeColumns } from "./column_upgrade.ts";
@@ -14,6 +15,8 @@ import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes, tableSql } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
 import { createRollup, missingHeldColumns } from "./rollup_rows.ts";
+import { whatCountsColumns } from "./wildcards.ts";
+import type { Say } from "../messaging/file_messages.ts";
 import { atomically } from "../workers/schema/upgrade.ts";
 import { cached } from "../workers/connection/statements.ts";
 
@@ -38,6 +41,7 @@ export function createIngestTables(
   database: DatabaseSync,
   tables: readonly IngestTable[],
   changed = tables,
+  say: Say = () => {},
 ): void {
   database.prepare("BEGIN IMMEDIATE").run();
   try {
@@ -59,13 +63,25 @@ export function createIngestTables(
     if (database.isTransaction) database.prepare("ROLLBACK").run();
     throw error;
   }
-  addHeldColumns(database, changed);
+  addHeldColumns(database, changed, say);
+}
+
+function alterations({ table, definitions }: NewColumns): string[] {
+  return definitions.map((each) => `ALTER TABLE ${quoted(table)} ADD COLUMN ${each}`);
 }
 
 /** A rollup also works without these columns, so on a full disk they wait for the next start. */
-function addHeldColumns(database: DatabaseSync, tables: readonly IngestTable[]): void {
+function addHeldColumns(database: DatabaseSync, tables: readonly IngestTable[], say: Say): void {
   const additions = tables.flatMap(({ rollups = [] }) => rollups)
-    .flatMap(({ name }) => missingHeldColumns(database, name));
+    .flatMap(({ name }) => missingHeldColumns(database, name))
+    .filter((addition) => {
+      const { table } = addition;
+      const user = whatCountsColumns(database, table);
+      if (user === undefined) return true;
+      const sql = alterations(addition).join("; ");
+      say(WITHOUT_HELD, { table, error: `the ${user} might fail with them`, sql }, "warn");
+      return false;
+    });
   if (additions.length === 0) return;
   const { appended = [], altered = [] } = Object.groupBy(
     additions,
@@ -74,11 +90,7 @@ function addHeldColumns(database: DatabaseSync, tables: readonly IngestTable[]):
   try {
     atomically(database, () => {
       appendColumns(database, appended);
-      for (const { table, definitions } of altered) {
-        for (const each of definitions) {
-          database.prepare(`ALTER TABLE ${quoted(table)} ADD COLUMN ${each}`).run();
-        }
-      }
+      for (const sql of altered.flatMap(alterations)) database.prepare(sql).run();
     });
   } catch (error) {
     if (sqliteCode(error) !== SQLITE_FULL && !isFailedWrite(error)) throw error;

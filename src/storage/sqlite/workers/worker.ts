@@ -34,7 +34,7 @@ interface WorkerScope extends Port {
 export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const scope = globalThis as unknown as WorkerScope;
   const role = roleOf(scope.name);
-  const say: Say = (said, fields) => scope.postMessage({ said, fields });
+  const say: Say = (said, fields, level) => scope.postMessage({ said, fields, level });
   let filePath = "";
   onFirstDamage((error) => {
     // SQLite does not say which file has failed. Only the log can be opened without losing locks.

@@ -187,7 +187,7 @@ export class SqliteWriter {
           const changed = [
             ...new Set([...request.changed, ...incompleteTables(this.#database, tables)]),
           ];
-          createIngestTables(this.#database, tables, changed);
+          createIngestTables(this.#database, tables, changed, this.say);
           (this.#rows.ingest ??= new IngestRows(this.#database, [])).adopt(tables, changed);
         });
       case "open":
@@ -256,7 +256,7 @@ export class SqliteWriter {
       this.#rows.amqp = new AmqpRows(database);
     }
     if (request.ingest !== undefined && request.ingest.length > 0) {
-      createIngestTables(database, request.ingest);
+      createIngestTables(database, request.ingest, request.ingest, this.say);
       this.#rows.ingest = new IngestRows(database, request.ingest);
     }
     // The page limit applies only from here on, because a file at `max_bytes` must still be able to
