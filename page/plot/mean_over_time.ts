@@ -4,7 +4,10 @@ import { firstOf, holdsIn, lastOf } from "./pauses.ts";
 import type { TimeSpan } from "./picture.ts";
 import type { Trace, TracePoint } from "./traces.ts";
 
-/** In a shorter bucket a lone reading is shown as it is, and not mixed with the one before it. */
+/**
+ * In a shorter bucket a lone reading is shown as it is, and not mixed with the one before it. So it is
+ * in any bucket for a sensor that is sampled that seldom.
+ */
 const LONG_BUCKET_MS = 3_600_000;
 
 export type HeldReading = Pick<TracePoint, "at" | "last">;
@@ -55,16 +58,22 @@ export function withMeanOverTime(
     const gapMs = hold.isWrongClock ? 0 : Math.max(0, end - hold.to);
     // The line needs the width of a bucket to reach the next point.
     const levelTo = Math.min(hold.to, (next?.at ?? Infinity) - Math.max(1, bucketMs));
-    return { value, to: hold.to, gapMs, levelTo: hold.isLevel ? levelTo : -Infinity };
+    const isSpot = 2 * (hold.sampleMs ?? 0) >= bucketMs;
+    return { value, to: hold.to, gapMs, isSpot, levelTo: hold.isLevel ? levelTo : -Infinity };
   });
-  const opening = before && holds.shift();
+  const earlier = before && holds.shift();
+  // A lone reading before a gap has no time, and the earlier value must not be the whole mean.
+  const hasTime = holds.some(({ to }, i) => to > firstOf(points[i]));
+  const opening = hasTime ? earlier : undefined;
   const whole = new Mean();
   if (opening) whole.add(opening.value, span.from, opening.to);
   const shown = points.map((point, i): TracePoint => {
     const { at, start = at, value, last, count } = point;
     const [held, { to, levelTo }] = [holds[i - 1] ?? opening, holds[i]];
     const own = new Mean();
-    if (held) own.add(held.value, Math.max(start, i === 0 ? span.from : start), held.to);
+    if (held && !held.isSpot) {
+      own.add(held.value, Math.max(start, i === 0 ? span.from : start), held.to);
+    }
     for (const [mean, end] of [[own, Math.min(to, start + bucketMs)], [whole, to]] as const) {
       mean.add(value, firstOf(point), lastOf(point));
       mean.add(last, lastOf(point), end);

@@ -14,6 +14,8 @@ const USUAL_SHARE = 0.9;
 
 /** A healthy plug is silent for days at 0 W. Values that differ by this share of the peak are alike. */
 const REST_SHARE = 0.02;
+/** A thermometer passes near zero too, so a device that has never come back from there must be nearer. */
+const OFF_SHARE = 0.002;
 /** The lowest value may be a standby if it is no more than this share of the peak. */
 const STANDBY_SHARE = 0.25;
 /** A heater may run for so long without a report. */
@@ -40,6 +42,8 @@ export interface Hold {
   readonly to: number;
   /** True if the device was silent because nothing changed, and not just between two samples. */
   readonly isLevel: boolean;
+  /** The device's usual pause, if it is only waiting for its next sample. */
+  readonly sampleMs?: number;
   readonly isWrongClock?: boolean;
 }
 
@@ -76,7 +80,10 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   const isNear = (value: number, level: number) => Math.abs(value - level) <= REST_SHARE * peak;
   const hasStandby = Math.abs(lowest) <= STANDBY_SHARE * peak &&
     ended.some(({ value }) => isNear(value, lowest));
-  const rests = (value: number) => isNear(value, 0) || hasStandby && isNear(value, lowest);
+  const hasRested = ended.some(({ value }) => isNear(value, 0));
+  const rests = (value: number) =>
+    Math.abs(value) <= (hasRested ? REST_SHARE : OFF_SHARE) * peak ||
+    hasStandby && isNear(value, lowest);
 
   // One silence that ends at rest may be a power cut. Several are the way in which the device runs.
   const runs = new Set(
@@ -84,6 +91,9 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
       !rests(value) && rests(next!.min) && to - from <= LONGEST_RUN_MS
     ),
   );
+  // If a device that sends in bursts rested only in its silences at zero, its mean would be zero.
+  const others = ended.filter((pause) => !rests(pause.value) && !runs.has(pause)).length;
+  const sendsBursts = others > 2 && others > ended.length / 3;
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));
   const reportsChanges = !isEven || switches.length > points.length / 2;
@@ -92,8 +102,9 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
     const { value, from, to } = pause;
     if (to - from > LONGEST_PAUSE_MS) return { to: from, isLevel: false, isWrongClock: true };
     const isSteady = isUnusual(pause) && rests(value) || runs.size > 1 && runs.has(pause);
-    return isSteady || !isLong(pause)
-      ? { to, isLevel: isSteady || reportsChanges }
-      : { to: from + usualMs, isLevel: false };
+    if (isLong(pause) && (sendsBursts || !isSteady)) return { to: from + usualMs, isLevel: false };
+    return isSteady || reportsChanges
+      ? { to, isLevel: true }
+      : { to, isLevel: false, sampleMs: usualMs };
   });
 }

@@ -152,3 +152,29 @@ Deno.test("a line stays level", async (t) => {
     },
   );
 });
+
+Deno.test("a value at zero does not outweigh the others", async (t) => {
+  await t.step("of a sensor that sends in bursts", () => {
+    const history = steps(T0, T0 + 3 * DAY, 3 * HOUR, (i) => i % 4 ? 8 : 0)
+      .flatMap(([at, value]) => steps(at, at + 20_000, 1_000, () => value));
+    assert.equal(overTime(history, T0 + 3 * DAY).totals.avg.toFixed(1), "6.0");
+  });
+
+  await t.step("of a thermometer that has died near zero", () => {
+    const history = steps(T0, T0 + DAY, 10 * MINUTE, (i) => 19.7 - i * 19.4 / 143);
+    assert.equal(overTime(history, T0 + 6 * DAY).totals.avg.toFixed(1), "10.0");
+  });
+
+  await t.step("of a lone reading", () => {
+    const before = { at: T0 - 13 * DAY, last: 0 };
+    assert.equal(overTime([[T0 + DAY, 21.5]], T0 + 7 * DAY, before).totals.avg, 21.5);
+  });
+});
+
+Deno.test("a line shows a sampled sensor's few readings as they are", () => {
+  const points = steps(T0, T0 + 7 * DAY, 4 * HOUR, (i) => 10 + i % 3 * 10).map(([at, value]) => (
+    { ...bucketPoint(at, [value]), firstAt: at + 50 * MINUTE, lastAt: at + 50 * MINUTE }
+  ));
+  const shown = withMeanOverTime({ points }, { from: T0, to: T0 + 7 * DAY }, { bucketMs: HOUR });
+  assert.deepEqual(shown.points.map(({ value }) => value), points.map(({ value }) => value));
+});
