@@ -4,10 +4,7 @@ import { firstOf, holdsIn, lastOf } from "./pauses.ts";
 import type { TimeSpan } from "./picture.ts";
 import type { Trace, TracePoint } from "./traces.ts";
 
-/**
- * In a shorter bucket a lone reading is shown as it is, and not mixed with the one before it. So it is
- * in any bucket for a sensor that is sampled that seldom.
- */
+/** In a shorter bucket a lone reading is shown as it is, and not mixed with the one before it. */
 const LONG_BUCKET_MS = 3_600_000;
 
 export type HeldReading = Pick<TracePoint, "at" | "last">;
@@ -58,6 +55,7 @@ export function withMeanOverTime(
     const gapMs = hold.isWrongClock ? 0 : Math.max(0, end - hold.to);
     // The line needs the width of a bucket to reach the next point.
     const levelTo = Math.min(hold.to, (next?.at ?? Infinity) - Math.max(1, bucketMs));
+    // A sample that is about alone in its bucket says nothing of the next bucket.
     const isSpot = 2 * (hold.sampleMs ?? 0) >= bucketMs;
     return { value, to: hold.to, gapMs, isSpot, levelTo: hold.isLevel ? levelTo : -Infinity };
   });
