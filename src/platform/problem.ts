@@ -37,7 +37,7 @@ interface ProblemBase extends ProblemName {
     /** Is to that `text` what the problem's `namingText` is to its own. */
     readonly namingText?: string;
   };
-  /** True for a delayed deletion by the first limit that its data has had. The page folds these. */
+  /** True for a delayed deletion of an import into a table that is new to the broker. The page folds these. */
   readonly isFirstLimit?: true;
   /** A more exact kind for a gateway's report, from which the centre takes its words. */
   readonly reportedAs?: string;

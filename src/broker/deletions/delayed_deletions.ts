@@ -29,11 +29,8 @@ export interface DelayedDeletion {
   readonly provider: Provider;
   /** True if a reload cannot take the change back. */
   readonly needsRestart?: boolean;
-  /**
-   * Names the keys of retention that delete, if the data had no such limit before. There may then be no
-   * change to take back, as after an import into a new table.
-   */
-  firstLimits?(): string | undefined;
+  /** True for an import into a table that is new to the broker, which has no change to take back. */
+  readonly isFirstLimit?: boolean;
   /**
    * Completes "A changed configuration will delete", without topics. Undefined while nothing would be
    * deleted, and there is then no problem. It must not use storage.
@@ -64,9 +61,8 @@ const BECAUSE = {
 } satisfies Record<WaitEnd, string>;
 
 function earlyText(deletion: DelayedDeletion, what: string): string {
-  const keys = deletion.firstLimits?.();
-  const [cause, cure] = keys
-    ? ["retention", `To keep older data, make room and raise ${keys}`]
+  const [cause, cure] = deletion.isFirstLimit
+    ? ["retention", "To keep older data, make room and raise retention_period"]
     : ["a changed configuration", "If the change was a mistake, take it back"];
   return `Storage was nearly full, so ${cause} began to delete ${what}, without waiting for a day. ` +
     `${cure}. What is deleted can only come from a backup`;
@@ -160,13 +156,14 @@ export class DelayedDeletions {
       const left = leftMs > HOUR_MS
         ? counted(Math.round(leftMs / HOUR_MS), "hour")
         : counted(Math.max(1, Math.ceil(leftMs / 60_000)), "minute");
-      const keys = deletion.firstLimits?.();
-      const text = `${keys ? "Retention" : "A changed configuration"} will delete ${what}. ` +
+      const { isFirstLimit } = deletion;
+      const text =
+        `${isFirstLimit ? "Retention" : "A changed configuration"} will delete ${what}. ` +
         `That happens in ${left} of running, or sooner if storage fills up. To keep them, ` +
-        (keys ? `raise ${keys}` : "take the change back") +
+        (isFirstLimit ? "raise retention_period" : "take the change back") +
         (deletion.needsRestart ? " and restart the broker" : "");
       const problem = warning("delayed_deletion", subject, text);
-      yield { ...problem, alert: {}, ...keys && { isFirstLimit: true } };
+      yield { ...problem, alert: {}, ...isFirstLimit && { isFirstLimit } };
     }
     for (const [subject, { text, at }] of this.#early) {
       if (this.context.clock.monotonic() - at >= EARLY_SHOWN_MS) continue;

@@ -28,7 +28,7 @@ import {
   ROW_OVERHEAD_BYTES,
   type StoreSpec,
 } from "../../storage/contract.ts";
-import { DOCUMENT, type IngestScan } from "../../storage/contract/ingest.ts";
+import { DOCUMENT, IMPORTED_ID, type IngestScan } from "../../storage/contract/ingest.ts";
 import { diedAt } from "../../storage/jobs/death_time.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
 import { CERTIFICATES } from "../../topics/filter.ts";
@@ -60,8 +60,8 @@ export interface LimitedData {
   readonly unopened?: StoreSpec;
   /** Names what a limit deletes, such as "records of channel events". */
   things(limit: LimitName): string;
-  /** Names the key that sets a limit, if it is not the usual one. */
-  keyFor?(usual: string): string;
+  /** Returns true if the newest row of the table, or of a rollup's table, is from an import. */
+  isImported?(): Promise<boolean>;
   /** Returns true if something that this period deletes has its time in the span. */
   has(span: SearchedTimes, limit: LimitName): Promise<boolean>;
   /** Estimates the room of what this period deletes before `to`, up to about `ENOUGH_BYTES`. */
@@ -99,8 +99,11 @@ export function* limitedDataOf(
   for (const bridge of bridges) yield* ofBuffers(bridge, providers.get(session.storage)!);
   for (const table of ingest?.tables ?? []) {
     const provider = providers.get(ingest!.storage)!;
-    yield ofTable(table, provider);
-    for (const rollup of table.rollups ?? []) yield ofRollup(rollup, provider);
+    const data = ofTable(table, provider);
+    yield data;
+    for (const rollup of table.rollups ?? []) {
+      yield { ...ofRollup(rollup, provider), isImported: data.isImported };
+    }
   }
 }
 
@@ -126,7 +129,6 @@ function ofLog(channel: LimitedLog, provider: Provider): LimitedData {
     wanted: { retentionPeriodMs, retentionBytes },
     things: () =>
       deadLetterOf ? `dead letters of queue ${deadLetterOf}` : `records of channel ${name}`,
-    keyFor: (usual) => deadLetterOf ? `dlq_${usual}` : usual,
     // A log is deleted from its start, so its first record decides.
     async has({ from = 0, to = Infinity }) {
       if (store().floor() === store().next()) return false;
@@ -164,7 +166,6 @@ function* ofBuffers(
       ...ofLog({ name, ...bufferLimits(sharing) }, provider),
       subject: subjectOf("buffer", name),
       things: () => `unsent messages of bridge ${bridge}`,
-      keyFor: () => "keep",
       unopened: { channel: name, kind: "append" },
     };
   }
@@ -224,6 +225,11 @@ function ofTable(
   { name, retentionPeriodMs }: IngestTableConfiguration,
   provider: Provider,
 ): LimitedData {
+  const newestRow = async (to?: number) => {
+    const store = provider.ingest();
+    const table = store.tables.findIndex((each) => each.name === name);
+    return (await store.query({ table, to, conditions: [], limit: 1 })).rows.at(0);
+  };
   return {
     subject: subjectOf("table", name),
     provider,
@@ -235,12 +241,8 @@ function ofTable(
       weighRows(provider, { table: name, time: "_received_at", to }, 2 * ROW_OVERHEAD_BYTES, [
         DOCUMENT,
       ]),
-    async newest(to) {
-      const store = provider.ingest();
-      const table = store.tables.findIndex((each) => each.name === name);
-      const { rows } = await store.query({ table, to, conditions: [], limit: 1 });
-      return rows.at(0)?.receivedAt ?? 0;
-    },
+    newest: async (to) => (await newestRow(to))?.receivedAt ?? 0,
+    isImported: async () => (await newestRow())?.messageId === IMPORTED_ID,
   };
 }
 

@@ -6,16 +6,6 @@ import type { LimitedData } from "./limited_data.ts";
 
 const UNITS: Record<string, string> = { s: "second", m: "minute", h: "hour", d: "day" };
 
-const KEYS = {
-  retentionPeriodMs: "retention_period",
-  retentionBytes: "retention_bytes",
-  deletionRetentionPeriodMs: "deletion_retention_period",
-} satisfies Record<LimitName, string>;
-
-export function keyOf(data: LimitedData, limit: LimitName): string {
-  return data.keyFor?.(KEYS[limit]) ?? KEYS[limit];
-}
-
 export function namesOf(limits: RetentionLimits): LimitName[] {
   return Object.keys(limits) as LimitName[];
 }

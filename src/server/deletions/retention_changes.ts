@@ -19,7 +19,7 @@ import { OPERATIONS_NOTES } from "../../storage/notes/rows.ts";
 import { hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import { LossForecast } from "./forecast.ts";
 import { type LimitedData, limitedDataOf, newestValue } from "./limited_data.ts";
-import { keyOf, lossInWords, narrowed, widened } from "./limits.ts";
+import { lossInWords, narrowed, widened } from "./limits.ts";
 import { StoredLimits } from "./stored_limits.ts";
 
 /** A database that takes no writes must not hold up a start or a reload. */
@@ -31,6 +31,7 @@ interface LimitsChange {
   readonly earlier: RetentionLimits;
   /** The limits of the file that would delete something then. */
   readonly losing: readonly LimitName[];
+  readonly isImported?: true;
 }
 
 export class RetentionChanges {
@@ -79,7 +80,8 @@ export class RetentionChanges {
         const earlier = isOn && !isAgreed ? await this.#earlier(data, ranUntil) : data.wanted;
         const names = narrowed(data.wanted, earlier);
         const losing = await this.#forecast.within(data, names, this.#leftMs(data));
-        changes.push({ data, earlier, losing });
+        const isImported = names.length > 0 && await this.#isImported(data) || undefined;
+        changes.push({ data, earlier, losing, isImported });
       }
     }
     return () => {
@@ -118,6 +120,13 @@ export class RetentionChanges {
     return widened(wanted, lifted);
   }
 
+  /** Returns true if the wait is that of an import into a table that was new to the broker. */
+  async #isImported({ subject, provider, isImported }: LimitedData): Promise<boolean | void> {
+    const entry = this.#stored.get(provider)!.entries.get(subject);
+    if (entry !== undefined) return entry.isImported;
+    return await isImported?.().catch((error) => this.broker.deletions.failed(provider, error));
+  }
+
   /** Unlike the time of a file, the times of the data are not changed by a copy or a salvage. */
   async #lastStored(all: readonly LimitedData[], { operations }: Configuration): Promise<number> {
     const to = toMilliseconds(this.broker.context.clock.wall()) + 1;
@@ -134,19 +143,22 @@ export class RetentionChanges {
   }
 
   #apply(change: LimitsChange): void {
-    const { data, data: { subject, provider, wanted }, earlier } = change;
+    const { data, data: { subject, provider, wanted }, earlier, isImported } = change;
     const { deletions, retention: { limits } } = this.broker;
     const names = narrowed(wanted, earlier);
     const applied = widened(wanted, names, earlier);
     const wait = names.length > 0 ? { wanted, leftMs: this.#leftMs(data) } : undefined;
     this.#wanted.set(subject, wanted);
-    this.#stored.get(provider)!.entries.set(subject, { applied, wait });
+    this.#stored.get(provider)!.entries.set(subject, { applied, wait, isImported });
     limits.set(subject, applied);
     if (wait === undefined) deletions.cancel(subject);
     else deletions.begin(this.#deletionOf(change, applied), wait.leftMs);
   }
 
-  #deletionOf({ data, losing }: LimitsChange, applied: RetentionLimits): DelayedDeletion {
+  #deletionOf(
+    { data, losing, isImported }: LimitsChange,
+    applied: RetentionLimits,
+  ): DelayedDeletion {
     const { subject, provider, wanted } = data;
     const stored = this.#stored.get(provider)!;
     const names = narrowed(wanted, applied);
@@ -157,14 +169,11 @@ export class RetentionChanges {
       provider,
       loses: () =>
         names.filter(loses).map((name) => lossInWords(data, name)).join(", and ") || undefined,
-      firstLimits: () =>
-        names.filter(loses).every((name) => applied[name] === undefined)
-          ? names.filter(loses).map((name) => keyOf(data, name)).join(" and ")
-          : undefined,
+      isFirstLimit: isImported,
       frees: this.#forecast.weigher(data, names),
       room: () => data.room?.(applied),
       checkpoint: async (leftMs) => {
-        stored.entries.set(subject, { applied, wait: { wanted, leftMs } });
+        stored.entries.set(subject, { applied, wait: { wanted, leftMs }, isImported });
         await stored.store();
         const stillWaits = this.broker.deletions.leftMs(subject) !== undefined;
         if (stillWaits) losing = await this.#forecast.within(data, names, leftMs);

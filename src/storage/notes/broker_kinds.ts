@@ -170,6 +170,7 @@ export const APPLIED_LIMITS = noteKind({
   shape: mapOf(fields({ applied: limits }, {
     wait: fields({ wanted: limits, leftMs: count }),
     isFormer: flag,
+    isImported: flag,
   })),
   effect: "the age of the data has to show whether a retention was shortened",
 });

@@ -101,14 +101,21 @@ for (const hasRun of [false, true]) {
   });
 }
 
-Deno.test("the first limit of dead letters is named by its own key", async () => {
-  await using site = new RetentionSite({}, false);
-  site.configure(site.keeping("none"));
-  await site.start();
-  await site.fill();
-  await site.reload(site.keeping("30m"));
-  assert.match(
-    `${await site.problems("delayed_deletion")}`,
-    /queue jobs [^,]*,[^,]*, raise dlq_ret/,
-  );
-});
+for (const defaults of [2027, undefined]) {
+  Deno.test(`a first limit on data that the broker has stored is a change (defaults: ${defaults})`, async () => {
+    await using site = new RetentionSite();
+    site.configure({ ...site.keeping("none"), defaults });
+    await site.start();
+    await site.fill();
+    await site.run(10 * DAY);
+    await site.publish(["row/a", { v: 2 }]);
+    await site.restartWith({ ...site.keeping("1d"), defaults: 2027 });
+    const { problems } = await site.answer("overview/status");
+    const lines = problems.filter(({ kind }) => kind === "delayed_deletion");
+    assert.equal(lines.length, site.subjects.length);
+    for (const { text, is_first_limit } of lines) {
+      assert.match(text, /^A changed configuration will delete .* take the change back$/);
+      assert.equal(is_first_limit, undefined);
+    }
+  });
+}

@@ -173,6 +173,7 @@ export const SAMPLES: readonly Sample[] = [
     "channel:log": {
       applied: { retentionPeriodMs: 9000, retentionBytes: 4096 },
       wait: { wanted: { retentionPeriodMs: 1000, retentionBytes: 4096 }, leftMs: 500 },
+      isImported: true,
     },
   }),
   samples(broker.CLAIMED_RETAINED, "claimed", {
