@@ -1,5 +1,5 @@
-// Draws what is wrong on the overview. A problem that has raised an alert stands only under "Needs
-// attention", where it has its present text and its own buttons.
+// Draws what is wrong on the overview. An alert whose problem has a line under "Needs attention" stands
+// only there, where it has its present text and its own buttons.
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { type Problem, statusFeed } from "../plots.ts";
@@ -26,7 +26,7 @@ function ownAlerts(): readonly Alert[] {
   return own.firing === 1 ? [own.first] : alertsFeed(own.rule).body?.alerts ?? [];
 }
 
-/** One of the broker's alerts has no problem while that is in doubt, or has ended during a mute. */
+/** A problem has no line if many are like it, if it is in doubt, or if it has ended during a mute. */
 function rulesOfOverview(): FiringRule[] {
   const { problems = [], alerts_by_rule: rules = [] } = statusFeed().body ?? {};
   const shown = new Set(problems.flatMap((problem) => problem.alert_topics ?? []));
@@ -64,10 +64,9 @@ function problemLine(problem: Problem): Content {
 
 /** An import can fill many new tables. Each is named, so that a mistake cannot hide among them. */
 function firstLimitsLine(problems: readonly Problem[]): Content {
-  const names = problems.map(({ subject }) =>
-    subject === "retained" ? "the retained messages" : subject.replace(":", " ")
-  );
-  return foldedLine("$retention", {
+  const names = problems.map(({ subject }) => subject.replace(":", " "));
+  // These are the broker's alerts too, so the same address opens them.
+  return foldedLine("broker", {
     badge: badge("warning", "warn"),
     text: `Within a day, retention will delete old data of ${
       new Intl.ListFormat("en").format(names)

@@ -16,7 +16,7 @@ import { bytes, some } from "../figures.ts";
 import { feed, state } from "../state.ts";
 import { badge, section, waiting } from "../table.ts";
 import { receiversSection } from "./alert_receivers.ts";
-import { savedRules } from "./alert_rules.ts";
+import { otherRules, savedRules } from "./alert_rules.ts";
 import { entryButton, entryLine, itemList, tableLink } from "./entries.ts";
 import { missingFile } from "./missing_file.ts";
 import { savedValues } from "./saved_values.ts";
@@ -135,9 +135,9 @@ function removedTables(): Content {
   return !!items?.length && itemList("removed-tables", "Removed tables", items, "");
 }
 
-/** Earlier releases had the receivers here, so their links and docs lead here. */
+/** Earlier releases had the rules and receivers here, so their links and docs lead here. */
 export function savedView(): Content {
-  return [savedLists(), receiversSection()];
+  return [savedLists(), otherRules(), receiversSection()];
 }
 
 function savedLists(): Content {

@@ -71,8 +71,7 @@ export async function needsAttention(
     // No other list has the delayed deletions, and a mistake could hide among the intended ones.
     if (same.length <= MOST_OF_A_KIND + 1 || same[0].kind === "delayed_deletion") return same;
     const text = `… and ${some(same.length - MOST_OF_A_KIND, "other")} like these`;
-    const topics = same.slice(MOST_OF_A_KIND).flatMap((each) => each.alert_topics ?? []);
-    const others = { ...same[0], subject: "", text, alert_topics: topics };
+    const others = { ...same[0], subject: "", text, alert_topics: undefined };
     return [...same.slice(0, MOST_OF_A_KIND), others];
   });
 }
