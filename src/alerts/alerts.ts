@@ -1,6 +1,7 @@
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
 import type { DelayedDeletions } from "../broker/deletions/delayed_deletions.ts";
+import { spareBytes } from "../broker/deletions/room_watch.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
 import { ownTopicOf } from "../broker/topic_level.ts";
 import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
@@ -105,7 +106,7 @@ export class Alerts {
     provider: Provider,
     ingest: () => Ingest | undefined,
     notes: StoredAlerts,
-    brokerId: string,
+    { brokerId, storage }: Configuration,
   ) {
     const { context, context: { clock, log } } = core;
     this.#hearing = new Hearing(context, core.providers, provider);
@@ -115,7 +116,9 @@ export class Alerts {
     this.#hasTimeNote = notes.time !== undefined;
     const stalledMs = (clientId: string) =>
       context.counters.waitingClients.stalledMs(clientId, clock.monotonic());
-    const history = this.history = new AlertHistory(journal, this.time);
+    const settings = storage.providers.get(provider.name)!;
+    const spare = () => spareBytes(provider, settings, context);
+    const history = this.history = new AlertHistory(journal, this.time, spare);
     const deps = { journal, history, time: this.time, log, brokerId, stalledMs };
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
@@ -150,9 +153,10 @@ export class Alerts {
     );
     journal.mayBeReplaced = () =>
       databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
-    const alerts = new Alerts(core, journal, provider, ingest, notes, configuration.brokerId);
+    const alerts = new Alerts(core, journal, provider, ingest, notes, configuration);
     await alerts.#lossNotes.load(provider);
     await alerts.history.load(provider);
+    alerts.history.yieldRoom();
     memory.add({
       name: ALERTS_HOLDER,
       measure: (report) => {
@@ -256,6 +260,7 @@ export class Alerts {
   #tickLater(): void {
     this.#tick = this.core.context.timers.after(TICK_MS, () => {
       this.#tickLater();
+      this.history.yieldRoom();
       this.#endPeriods();
       if (this.time.running() - this.#checkpointAt >= CHECKPOINT_MS) {
         this.#checkpoint(CHECKPOINT_MS);
@@ -365,14 +370,23 @@ export class Alerts {
 
   /** Deletes the history of these devices' topics, also in tables that no longer have a route. */
   async forgetTopics(filter: string): Promise<void> {
-    this.history.forget(({ table, topic }) => table !== undefined && matches(filter, topic));
-    await this.journal.stored();
+    // These name topics and client ids in free text, and nothing tells which id a device had.
+    this.#own?.forgetNames();
+    this.history.forgetNames();
+    await this.#forget((table, topic) => table !== undefined && matches(filter, topic));
   }
 
   /** Deletes the history of a table that was dropped. */
   async forgetTable(name: string): Promise<void> {
-    this.history.forget(({ table }) => table === name);
-    await this.journal.stored();
+    await this.#forget((table) => table === name);
+  }
+
+  async #forget(isMeant: (table: string | undefined, topic: string) => boolean): Promise<void> {
+    for (const watch of this.tables.suspended.watches) {
+      watch.endErased(({ topic }) => isMeant(watch.columns.table, topic));
+    }
+    this.history.forget(({ table, topic }) => isMeant(table, topic));
+    await this.journal.storedWithSideNotes();
   }
 
   /**

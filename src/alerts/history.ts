@@ -1,3 +1,4 @@
+import { MOST_GROWTH } from "../broker/deletions/room_watch.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { NoteOf } from "../storage/notes/kind.ts";
 import { NoteStore } from "../storage/notes/store.ts";
@@ -11,6 +12,9 @@ const MOST = { inAll: 1_000, ofRule: 200, ofAlert: 20 };
 
 /** A rule has a storm if it ends all the alerts that it may keep within this time. */
 const STORM_MS = 10_000;
+
+/** The stored entries take this share of the spare room, and so are gone before a publish is refused. */
+const SHARE_OF_SPARE = 1 / 16;
 
 const OF_ENDED = "ended/";
 
@@ -39,7 +43,9 @@ interface HistoryEntry {
   readonly key: string;
   /** Rises with each entry, whatever the clock does. */
   readonly number: number;
-  readonly alert: EndedAlert;
+  alert: EndedAlert;
+  /** False if it is only in memory, for lack of room. */
+  isStored: boolean;
   /** The running time at which it was added, if that was in this run. */
   readonly addedAt?: number;
   readonly beganInThisRun?: boolean;
@@ -50,17 +56,23 @@ export class AlertHistory {
   /** Oldest first. */
   #entries: HistoryEntry[] = [];
   readonly #freeKeys = new Set(Array.from({ length: MOST.inAll }, (_, i) => OF_ENDED + i));
+  #storedBytes = 0;
+  #mostStoredBytes = Infinity;
+  #bytesUntilLook = 0;
 
   constructor(
     private readonly journal: Pick<AlertJournal, "note" | "noteBeside">,
     private readonly time: Pick<RunningTime, "running">,
+    /** Returns the bytes that storage can take until it is nearly full. */
+    private readonly spareBytes: () => number,
   ) {}
 
   /** @throws StorageFailure */
   async load(provider: Provider): Promise<void> {
     const notes = new NoteStore(provider, ENDED_ALERT).sound(`${OF_ENDED}+`);
     for await (const { topic: key, note: { number, ...alert } } of notes) {
-      this.#entries.push({ key, number, alert });
+      this.#entries.push({ key, number, alert, isStored: true });
+      this.#storedBytes += bytesOf(alert);
       this.#freeKeys.delete(key);
     }
     this.#entries.sort((a, b) => a.number - b.number);
@@ -72,11 +84,33 @@ export class AlertHistory {
   }
 
   get bytes(): number {
-    return this.#entries.reduce(
-      (sum, { alert: { topic, by = "", text, unnamed = "" } }) =>
-        sum + 300 + topic.length + 2 * (by.length + text.length + unnamed.length),
-      0,
-    );
+    return this.#entries.reduce((sum, { alert }) => sum + bytesOf(alert), 0);
+  }
+
+  /**
+   * Deletes the notes for which there is no longer room. Call it every second, and before a write.
+   * @param bytes the size of that write
+   */
+  yieldRoom(bytes = Infinity): void {
+    if (bytes < this.#bytesUntilLook) return void (this.#bytesUntilLook -= bytes);
+    const spare = this.spareBytes();
+    this.#bytesUntilLook = spare > 0 ? spare / MOST_GROWTH : Infinity;
+    this.#mostStoredBytes = SHARE_OF_SPARE * spare;
+    this.#trim();
+  }
+
+  #trim(): void {
+    for (const entry of this.#entries) {
+      if (this.#storedBytes <= this.#mostStoredBytes) return;
+      this.#deleteNote(entry);
+    }
+  }
+
+  #deleteNote(entry: HistoryEntry): void {
+    if (!entry.isStored) return;
+    entry.isStored = false;
+    this.#storedBytes -= bytesOf(entry.alert);
+    this.journal.note(entry.key, undefined);
   }
 
   /** @param stateKey that of the note which says that the alert has ended */
@@ -87,12 +121,16 @@ export class AlertHistory {
     const key = evicted?.key ?? this.#freeKeys.values().next().value!;
     this.#freeKeys.delete(key);
     const addedAt = this.time.running();
-    this.#entries.push({ key, number, alert, addedAt, beganInThisRun });
+    const isStored = bytesOf(alert) <= this.#mostStoredBytes;
+    this.#entries.push({ key, number, alert, isStored, addedAt, beganInThisRun });
+    if (!isStored) return evicted && this.#deleteNote(evicted);
+    this.#storedBytes += bytesOf(alert) - (evicted?.isStored ? bytesOf(evicted.alert) : 0);
     // In a storm most entries are evicted at once, so only those that last until a tick are written.
     // A kill before that leaves earlier ones of the same storm in their places.
     const isStorm = evicted?.alert.rule === alert.rule && !isSame(evicted.alert, alert) &&
       addedAt - (evicted.addedAt ?? -Infinity) < STORM_MS;
     this.journal.noteBeside(isStorm ? undefined : stateKey, key, { ...alert, number });
+    this.#trim();
   }
 
   #evictedBy(added: EndedAlert): HistoryEntry | undefined {
@@ -112,23 +150,44 @@ export class AlertHistory {
 
   /** @param corrected gives a time of this run as it is after a step of the clock */
   followStep(corrected: (ms: number) => number): void {
-    this.#entries = this.#entries.map((entry) => {
-      const { key, number, alert, addedAt, beganInThisRun } = entry;
+    for (const entry of this.#entries) {
+      const { alert, addedAt, beganInThisRun } = entry;
       const until = addedAt === undefined ? alert.until : corrected(alert.until);
-      if (until === alert.until) return entry;
+      if (until === alert.until) continue;
       const since = Math.min(until, beganInThisRun ? corrected(alert.since) : alert.since);
-      this.journal.noteBeside(undefined, key, { ...alert, since, until, number });
-      return { ...entry, alert: { ...alert, since, until } };
-    });
+      this.#change(entry, { ...alert, since, until });
+    }
+  }
+
+  /** Takes the topics and client ids out of the broker's own alerts. */
+  forgetNames(): void {
+    for (const entry of this.#entries) {
+      const { text, unnamed = text } = entry.alert;
+      if (unnamed !== text) this.#change(entry, { ...entry.alert, text: unnamed });
+    }
+  }
+
+  #change(entry: HistoryEntry, alert: EndedAlert): void {
+    const { key, number, isStored } = entry;
+    if (isStored) {
+      this.#storedBytes += bytesOf(alert) - bytesOf(entry.alert);
+      this.journal.noteBeside(undefined, key, { ...alert, number });
+    }
+    entry.alert = alert;
   }
 
   forget(isMeant: (alert: EndedAlert) => boolean): void {
-    this.#entries = this.#entries.filter(({ key, alert }) => {
-      if (!isMeant(alert)) return true;
-      this.#freeKeys.add(key);
-      this.journal.note(key, undefined);
+    this.#entries = this.#entries.filter((entry) => {
+      if (!isMeant(entry.alert)) return true;
+      this.#freeKeys.add(entry.key);
+      this.#deleteNote(entry);
     });
   }
+}
+
+/** Estimates an entry's size, which is about the same in memory and in storage. */
+function bytesOf({ topic, by = "", text, unnamed = "" }: EndedAlert): number {
+  return 300 + topic.length + 2 * (by.length + text.length + unnamed.length);
 }
 
 function isSame(a: EndedAlert, b: EndedAlert): boolean {

@@ -219,6 +219,12 @@ export class AlertJournal {
     return !this.failing;
   }
 
+  /** Like `stored`, but the side notes do not wait for a `retry`. */
+  storedWithSideNotes(): Promise<boolean> {
+    this.#writePostponed();
+    return this.stored();
+  }
+
   /** Like `stored`, but it is enough if the reserve has the states of the devices. */
   async statesStored(): Promise<boolean> {
     const refusals = this.#reserveRefusals;

@@ -12,6 +12,8 @@ export interface OthersMessage {
   /** Zero resolves the alert. */
   readonly count: number;
   readonly says: string;
+  /** Replaces `says` in the history, where no device's deletion would find its name. */
+  readonly unnamed?: string;
 }
 
 /**
@@ -31,7 +33,11 @@ export class OthersAlert {
     const { count, names } = outage.describe();
     const says = `many devices have lost their connections together: ${names}. ` +
       `Each that stays away for ${writeDuration(graceMs)} gets its own alert`;
-    return { count, says };
+    return {
+      count,
+      says,
+      unnamed: `many devices have lost their connections together: ${count} in all`,
+    };
   }
 
   ofCount(

@@ -8,6 +8,7 @@ import {
   DOCUMENT,
   IMPORTED_ID,
   type IngestPlace,
+  type IngestScan,
   type IngestStore,
   type RowChoice,
 } from "../storage/contract/ingest.ts";
@@ -59,23 +60,33 @@ export async function storedDevices(
   rule: AlertRule,
   choice: RowChoice = { ...EVERY_ROW, filter: rule.topic },
 ): Promise<LastReadings> {
+  const found: LastReadings = new Map();
+  for await (const readings of storedReadings(store, rule, choice)) {
+    for (const reading of readings) keepNewer(found, reading);
+  }
+  return found;
+}
+
+/** Yields batches of readings without values. The last one of each device is among them. */
+export async function* storedReadings(
+  store: RowReader,
+  rule: AlertRule,
+  choice: RowChoice & Pick<IngestScan, "from" | "to">,
+): AsyncIterable<DeviceReading[]> {
   const { table, by } = rule;
   const isKey = by !== undefined && by.type === undefined;
   const columns = ["_topic", ...by === undefined ? [] : [isKey ? DOCUMENT : by.name]];
   const scan = { ...choice, table, time: "_received_at", columns, except: IMPORTED };
   const naming = { ...rule, value: undefined };
-  const found: LastReadings = new Map();
   for await (const rows of store.scan(isKey ? scan : { ...scan, newestBy: columns })) {
-    for (const [, time, name, cell] of rows) {
+    yield rows.flatMap(([, time, name, cell]) => {
       const topic = name as string;
-      if (isKey) keepNewer(found, storedRow(topic, time, null, `${cell}`).readingFor(naming));
-      else if (cell !== null && watchesDevice(rule, cell?.toString())) {
-        const own = watchedTopic(rule, topic)?.topic;
-        if (own) keepNewer(found, { topic: own, by: cell?.toString(), time, receivedAt: time });
-      }
-    }
+      if (isKey) return storedRow(topic, time, null, `${cell}`).readingFor(naming) ?? [];
+      if (cell === null || !watchesDevice(rule, cell?.toString())) return [];
+      const own = watchedTopic(rule, topic)?.topic;
+      return own ? { topic: own, by: cell?.toString(), time, receivedAt: time } : [];
+    });
   }
-  return found;
 }
 
 /** Returns the topics that have rows in the rule's table, whether the rule watches them or not. */

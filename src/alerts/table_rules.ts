@@ -9,6 +9,7 @@ import { toMilliseconds } from "../platform/time/clock.ts";
 import type { UnstoredRow } from "../ingest/copies.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { isWill } from "../broker/will_flag.ts";
+import { ROW_OVERHEAD_BYTES } from "../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import type { Document } from "../storage/tables/document.ts";
@@ -18,7 +19,7 @@ import { signatureOf, subjectsOf } from "./conditions.ts";
 import { erasedTest, formerRule } from "./erased.ts";
 import type { EndedAlert } from "./history.ts";
 import { expectListed } from "./listed_devices.ts";
-import { type DeviceName, WatchedRow } from "./readings.ts";
+import { deviceKey, type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
 import { type LastReadings, lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
@@ -246,6 +247,7 @@ export class TableRules {
   ): void {
     // Alerts about the rows of alerts could cause each other without end.
     if (isAlert(message.topic)) return;
+    this.deps.history?.yieldRoom(rows.length * (ROW_OVERHEAD_BYTES + message.payload.length));
     let from;
     for (const [table, stored] of rows) {
       const { topic, payload, timestamp, messageId } = stored;
@@ -293,10 +295,16 @@ export class TableRules {
     const isInForce = (alert: EndedAlert) =>
       rules.some(({ rule }) => rule.name === alert.rule && rule.by?.name === alert.by_column);
     const former = history?.all.filter((alert) => alert.table === table && !isInForce(alert)) ?? [];
-    return rules.length + former.length === 0 ? erase() : this.#reading.run(async () => {
+    const suspended = this.suspended.watches.filter(({ columns }) => columns.table === table);
+    if (rules.length + former.length + suspended.length === 0) return erase();
+    return this.#reading.run(async () => {
       const store = await this.store();
       const namings = [
         ...rules.map(({ rule, watch }) => ({ rule, watch })),
+        ...suspended.map((watch) => ({
+          rule: formerRule(store, table, watch.columns.by_column),
+          watch,
+        })),
         ...new Set(former.map(({ by_column }) => by_column)).values()
           .map((by) => ({ rule: formerRule(store, table, by), watch: undefined })),
       ];
@@ -304,16 +312,15 @@ export class TableRules {
       for (const { rule } of namings) tests.push(await erasedTest(store, rule, choice));
       const erased = await erase();
       for (const [i, { rule, watch }] of namings.entries()) {
-        const isErased = await tests[i]();
+        const isOfRule = (alert: EndedAlert) =>
+          alert.table === table && alert.by_column === rule.by?.name;
+        const ended = new Set(history?.all.filter(isOfRule).map(deviceKey));
+        const isErased = await tests[i]((key) => ended.has(key) || !!watch?.devices.has(key));
         if (watch !== undefined && this.#rules.get(rule.name)?.watch === watch) {
-          for (const device of watch.devices.values()) {
-            if (isErased(device)) watch.end(device, "its history was deleted");
-          }
+          watch.endErased(isErased);
           expectListed(rule, watch);
-        }
-        history?.forget((alert) =>
-          alert.table === table && alert.by_column === rule.by?.name && isErased(alert)
-        );
+        } else this.suspended.watches.find((each) => each === watch)?.endErased(isErased);
+        history?.forget((alert) => isOfRule(alert) && isErased(alert));
       }
       // A full disk must not fail a deletion, which is the way to make room.
       await this.deps.journal.stored();

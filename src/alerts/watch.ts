@@ -502,6 +502,7 @@ export class RuleWatch {
     if (others.firedText === undefined) Object.assign(others, { since: time.wall(), beganAt: now });
     // The history keeps the height of a storm.
     if (due.count > Number(others.announced?.value)) others.firedText = undefined;
+    if (due.unnamed) others.firedText ??= this.#textOf(true, due.unnamed);
     const ending = endsMute ? `. ${endingOf(this.active)}` : "";
     this.#publish(others, true, due.count, due.says + ending);
   }
@@ -517,6 +518,21 @@ export class RuleWatch {
     if (device.announced === undefined) return this.note(device);
     const name = device.topic === "" ? "the count of further alerts" : deviceText(device);
     this.#publish(device, false, null, `${name} is no longer watched, because ${why}`);
+  }
+
+  endErased(isErased: (device: DeviceName) => boolean): void {
+    for (const device of this.devices.values()) {
+      if (isErased(device)) this.end(device, "its history was deleted");
+    }
+  }
+
+  /** Gives the firing alerts their `unnamedText` for the history. */
+  forgetNames(): void {
+    for (const device of this.#announced) {
+      if (device.firedText === undefined) continue;
+      device.firedText = this.terms.unnamedText?.(device) ?? device.firedText;
+      this.note(device);
+    }
   }
 
   /** Ends all alerts. The watch must not be used afterwards. */

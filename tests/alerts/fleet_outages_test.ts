@@ -160,6 +160,9 @@ Deno.test("K21 the centre tells of an outage once, and names the gateways that d
     }
     centre.time.passAtOnce(SECOND);
     await office.gets(SHARED, "resolved");
+    const ended =
+      "SELECT CAST(payload AS TEXT) ->> 'text' FROM latest_values WHERE topic LIKE 'ended/%'";
+    await until("an entry without names", () => /together: 30 in all/.test(`${centre.sql(ended)}`));
   });
 
   await rule("an outage hides no death, and a restart does not end its wait", async () => {

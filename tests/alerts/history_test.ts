@@ -1,8 +1,9 @@
 /** What the broker keeps of the alerts that have ended. */
 import assert from "node:assert/strict";
+import { Alerts } from "../../src/alerts/alerts.ts";
 import { AlertHistory } from "../../src/alerts/history.ts";
 import { StorageFailure } from "../../src/storage/contract.ts";
-import { HOUR, MINUTE } from "../support/server.ts";
+import { HOUR, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { door, MuteSite, OPEN, ROUTES, rules, WARM } from "./mute_site.ts";
 
@@ -78,9 +79,11 @@ Deno.test("K32 the history keeps 1,000 entries, 200 of a rule and 20 of an alert
   const notes = new Map();
   const history = new AlertHistory({ noteBeside: (_owner, key, note) => notes.set(key, note) }, {
     running: () => 0,
-  });
+  }, () => Infinity);
   const add = (rule: string, count: number, topicOf = (n: number) => `${n}`) => {
-    for (let n = 0; n < count; n++) history.add({ rule, topic: topicOf(n), until: n }, "");
+    for (let n = 0; n < count; n++) {
+      history.add({ rule, topic: topicOf(n), text: "", until: n }, "");
+    }
   };
   const counts = () =>
     Object.entries(Object.groupBy(history.all.reverse(), ({ rule }) => rule))
@@ -133,4 +136,79 @@ Deno.test("K32 an entry shares its alert's transaction, and gives way if storage
   );
   await site.restart();
   assert.deepEqual(await site.history(), ["open doors/b resolved", "open doors/a resolved"]);
+});
+
+Deno.test("K32 the history takes a small share of the room, and gives it up as storage fills", async () => {
+  await using site = await MuteSite.open({
+    providerKeys: "max_bytes: 1MiB",
+    limits: "max_message_size: 16KiB",
+    ingest: ROUTES.replace(/\n.*told.*/, ""),
+  });
+  const fill = (rows: number) =>
+    site.publish(...Array(rows).fill(["radio/pi", { more: "x".repeat(900) }]));
+  await site.publish(...Array.from({ length: 200 }, (_, n) => flap(`${n % 10}`)).flat());
+  await site.time.pass(SECOND);
+  await until("a part to be stored", () => stored(site) > 50 && stored(site) < 150);
+  // No tick passes, and a refusal would fail the publish.
+  while (stored(site) > 0) await fill(10);
+  await site.publish(...flap("a"));
+  assert.deepEqual([(await site.history()).length, stored(site)], [200, 0]);
+});
+
+Deno.test("K32 the history leaves a disk that is nearly full", async () => {
+  await using site = await MuteSite.open();
+  await site.publish(...flap("a"));
+  assert.equal(stored(site), 1);
+  const [provider] = site.broker.providers.values();
+  Object.defineProperty(provider, "diskRoom", { value: { free: 500_000, lacking: 0 } });
+  await site.news();
+  assert.deepEqual([(await site.history()).length, stored(site)], [1, 0]);
+});
+
+Deno.test("K32 deleting a device takes the names out of the broker's own alerts, ended or not", async () => {
+  using opened = new DisposableStack();
+  const { open } = Alerts;
+  let alerts!: Alerts;
+  Alerts.open = async (...all) => alerts = await open(...all);
+  opened.defer(() => Alerts.open = open);
+  await using site = await MuteSite.open({ alerts: "broker: true" });
+  const lost = (subject: string) => ({
+    ...{ kind: "loss", subject, atOnce: true },
+    ...{ text: "Data is lost", namingText: "Data of doors/a is lost" },
+  });
+  const texts = async () => (await site.answer("alerts/history")).rows.map(({ text }) => text);
+  alerts.found([lost("ended"), lost("firing")]);
+  alerts.found([lost("firing")]);
+  assert.match(`${await texts()}`, /doors.a is lost/);
+  await site.answer("data?topic=doors/a", "DELETE");
+  assert.deepEqual(
+    site.sql("SELECT 1 FROM latest_values WHERE topic LIKE 'ended/%' AND instr(payload, 'doors')"),
+    [],
+  );
+  alerts.found([]);
+  await site.restart();
+  assert.deepEqual((await texts()).map((text) => text.split(": ").at(-1)), [
+    "Data is lost.",
+    "Data is lost.",
+  ]);
+});
+
+Deno.test("deleting one row of a removed rule's device reads little of the table", async () => {
+  await using site = await MuteSite.open();
+  await site.publish(...warmed(1), ...Array(1_000).fill(["radio/pi", { id: 2 }]));
+  await site.time.leap(HOUR);
+  await site.publish(...warmed(3), ["radio/pi", { id: 4 }]);
+  await site.reload({ alerts: undefined });
+  const [provider] = site.broker.providers.values();
+  const store = provider.ingest();
+  const scan = store.scan.bind(store);
+  let read = 0;
+  store.scan = async function* (wanted) {
+    for await (const rows of scan(wanted)) yield (read += rows.length, rows);
+  };
+  for (const id of [1_004, 1_005]) await site.answer(`ingest/radio/${id}`, "DELETE");
+  assert.ok(read > 0 && read < 20, `${read}`);
+  assert.equal((await site.history()).length, 2);
+  await site.answer("ingest/radio/1003", "DELETE");
+  assert.deepEqual(await site.history(), ["warm radio/pi 1 resolved"]);
 });

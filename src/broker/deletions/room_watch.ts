@@ -21,7 +21,7 @@ const MARGIN = { share: 1 / 20, mostBytes: 64 * 1024 ** 2 };
 const DISK_KEPT_BYTES = 1024 ** 2;
 
 /** A small publish takes many times its size, in pages, indexes and the log. */
-const MOST_GROWTH = 32;
+export const MOST_GROWTH = 32;
 
 /**
  * On a full disk, deleting less than this loses data and makes no room that lasts. If the database
@@ -88,8 +88,7 @@ export class RoomWatch implements WriteWatcher {
 
   /** @param own the room below a channel's `max_bytes` */
   isAtLimit(own?: BoundedRoom): boolean {
-    const size = roomForPublishes(this.settings.maxBytes, this.context.limits);
-    const ofProvider = { size, free: size - usedBytes(this.provider.statistics()) };
+    const ofProvider = roomBelowLimit(this.provider, this.settings, this.context);
     const state = this.provider.kind === "memory" ? memory.status()?.state : undefined;
     return this.#isShort(Math.min(beyondMargin(ofProvider), beyondMargin(own))) ||
       this.#refusals.has("limit") || state === "refusing" || state === "full";
@@ -121,6 +120,28 @@ export class RoomWatch implements WriteWatcher {
       void this.lookSoon();
     }, "roughly");
   }
+}
+
+/** Returns the bytes that a provider can take until it, or its disk, is nearly full. */
+export function spareBytes(
+  provider: Provider,
+  settings: ProviderConfiguration,
+  context: Context,
+): number {
+  const { free = Infinity, lacking = 0 } = provider.diskRoom ?? {};
+  const onDisk = lacking > 0 ? 0 : free - DISK_KEPT_BYTES;
+  const room = Math.min(onDisk, beyondMargin(roomBelowLimit(provider, settings, context)));
+  // Stored with their indexes, the waiting writes take more than their size.
+  return Math.max(0, room - 2 * provider.statistics().waitingBytes);
+}
+
+function roomBelowLimit(
+  provider: Provider,
+  { maxBytes }: ProviderConfiguration,
+  { limits }: Context,
+): BoundedRoom {
+  const size = roomForPublishes(maxBytes, limits);
+  return { size, free: size - usedBytes(provider.statistics()) };
 }
 
 function beyondMargin(room: BoundedRoom | undefined): number {

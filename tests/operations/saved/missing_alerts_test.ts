@@ -122,3 +122,18 @@ Deno.test("K30 a site that removes the key edits_file has its saved alerts resol
   await site.restart();
   await site.expectTold("c/a firing", "c/a resolved");
 });
+
+for (const [name, apply] of Object.entries(LOSSES)) {
+  Deno.test(`K32 after ${name} without the file, a deleted device leaves no alert and no history`, async () => {
+    await using site = await Site.open(WET);
+    for (const device of ["gone", "stays"]) await site.say(device);
+    Deno.removeSync(site.edits);
+    await apply(site);
+    await site.answer(`${name === "a reload" ? "ingest/c" : "data"}?topic=c/gone`, "DELETE");
+    await site.expectTold("c/gone firing", "c/stays firing", "c/gone resolved");
+    await site.page.change("discard-copy", {});
+    await site.run(2);
+    const { rows } = await site.answer("alerts/history?rule=r");
+    assert.deepEqual(rows.map(({ topic }) => topic), ["c/stays"]);
+  });
+}
