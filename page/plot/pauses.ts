@@ -15,7 +15,7 @@ const USUAL_SHARE = 0.9;
 /** A healthy plug is silent for days at 0 W. Values that differ by this share of the peak are alike. */
 const REST_SHARE = 0.02;
 /** A thermometer passes near zero too, so a device that has never come back from there must be nearer. */
-const OFF_SHARE = 0.002;
+const OFF_SHARE = 0.01;
 /** The lowest value may be a standby if it is no more than this share of the peak. */
 const STANDBY_SHARE = 0.25;
 /** A heater may run for so long without a report. */
@@ -92,7 +92,7 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
     ),
   );
   // If a device that sends in bursts rested only in its silences at zero, its mean would be zero.
-  const others = ended.filter((pause) => !rests(pause.value) && !runs.has(pause)).length;
+  const others = ended.filter(({ value, next }) => !rests(value) && !rests(next!.min)).length;
   const sendsBursts = others > 2 && others > ended.length / 3;
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));

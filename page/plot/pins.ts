@@ -9,7 +9,7 @@ import { PAGE_PATH, place, setQuery, state, storage, withQuery } from "../state.
 import { rangeLabel } from "./controls.ts";
 import { describedName, knownValues, withKind } from "./described.ts";
 import { plotBody, sourceFeed } from "./panel.ts";
-import { labelsIn, linkTo, type Plot, plotIn, type PlotLabels } from "./plot.ts";
+import { labelsIn, linkTo, type Plot, plotIn, type PlotLabels, type PlotSource } from "./plot.ts";
 import type { SourceData } from "./traces.ts";
 import { describeValues } from "./value_form.ts";
 
@@ -53,13 +53,17 @@ function editPin(pin: string): void {
   showDetails("Name and unit", () => ({ more: labels.map(input), buttons }));
 }
 
+/** Returns the source with the kind that `values` gives it, if it gives one. */
+function asDescribed(source: PlotSource): PlotSource | undefined {
+  const free = { ...source, kind: undefined, figure: undefined };
+  const described = withKind(free, knownValues(source));
+  return described === free ? undefined : described;
+}
+
 /** A pin may have the kind that was guessed before its value was described. */
 function shownPlot(pin: string): Plot {
   const { plot } = readPin(pin);
-  const sources = plot.sources.map((source) => {
-    const free = { ...source, kind: undefined, figure: undefined };
-    return withKind(free, knownValues(source)) === free ? source : free;
-  });
+  const sources = plot.sources.map((source) => !source.chosen && asDescribed(source) || source);
   return { ...plot, sources };
 }
 
@@ -72,7 +76,12 @@ function describePin(pin: string): void {
 
 export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
-  const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
+  const sources = plot.sources.map((source, i): PlotSource => {
+    const { kind, figure } = asDescribed(source) ?? source;
+    const isChosen = source.kind !== undefined &&
+      (kind !== source.kind || figure !== source.figure);
+    return { ...source, kind: data[i]?.kind, chosen: isChosen ? "1" : undefined };
+  });
   const pin = linkTo({ ...plot, sources }, labels);
   const pins = storedPins();
   const others = pins.filter((each) => linkTo(shownPlot(each)) !== linkTo(shownPlot(pin)));

@@ -27,6 +27,8 @@ export type PlotSource = {
   readonly time?: "received_at";
   /** Without it, the kind is guessed. */
   readonly kind?: ValueKind;
+  /** Set in a pin whose kind the user has chosen against the described one. */
+  readonly chosen?: "1";
   /** The figure that declares the kind of a counter. Without it, the meaning of zeros is guessed. */
   readonly figure?: IncreaseFigure;
   /** The names of the lines that the user has chosen. */
@@ -62,6 +64,7 @@ export function sourceIn(query: URLSearchParams): PlotSource {
     time: oneOf(query.get("time"), ["received_at"]),
     kind: oneOf(query.get("kind"), KINDS) ?? (figure && "counter"),
     figure,
+    chosen: oneOf(query.get("chosen"), ["1"]),
     line: query.has("line") ? query.getAll("line") : undefined,
   };
 }

@@ -88,7 +88,7 @@ export class AlertHistory {
   }
 
   /**
-   * Deletes the notes for which there is no longer room. Call it every second, and before a write.
+   * Deletes notes, or stores them again, as the room allows. Call it every second, and before a write.
    * @param bytes the size of that write
    */
   yieldRoom(bytes = Infinity): void {
@@ -97,6 +97,19 @@ export class AlertHistory {
     this.#bytesUntilLook = spare > 0 ? spare / MOST_GROWTH : Infinity;
     this.#mostStoredBytes = SHARE_OF_SPARE * spare;
     this.#trim();
+    this.#storeAgain();
+  }
+
+  /** Fills only half of the share, so that room that comes and goes costs no writes. */
+  #storeAgain(): void {
+    for (let i = this.#entries.length - 1; i >= 0; i--) {
+      const entry = this.#entries[i];
+      if (entry.isStored) continue;
+      if (this.#storedBytes + bytesOf(entry.alert) > this.#mostStoredBytes / 2) return;
+      entry.isStored = true;
+      this.#storedBytes += bytesOf(entry.alert);
+      this.journal.noteBeside(undefined, entry.key, { ...entry.alert, number: entry.number });
+    }
   }
 
   #trim(): void {

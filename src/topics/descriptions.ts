@@ -56,17 +56,21 @@ export function describedTopic(topicOrFilter: string): string {
   return topicOrFilter.replace(/^((?:spBv1\.0|\+)\/[^/]*\/[ND])BIRTH\//, "$1DATA/");
 }
 
+/** Numbers up to this recur in several fields of a row, as in rtl_433's `id` and `channel`. */
+const LARGEST_CHANNEL = 16;
+
 /**
- * Returns the texts among a row's naming fields that an entry's `by` can mean. Small numbers recur in
- * several fields, as in rtl_433's `id` and `channel`, so only the likeliest of them is a name.
+ * Returns the texts among a row's naming fields that an entry's `by` can mean. A small number is a name
+ * only in the likeliest field that has a number.
  */
 export function deviceNames(fields: readonly (readonly [field: string, text: string])[]): string[] {
-  const rank = (field: string) => /^(id|n|_key)$/.test(field) ? 0 : /channel/i.test(field) ? 2 : 1;
+  const rank = (field: string) =>
+    /^(id|n|_key)$/.test(field) ? 0 : /channel|^bus$/i.test(field) ? 2 : 1;
   const { numbers = [], words = [] } = Object.groupBy(
-    fields.toSorted(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1)),
-    ([, text]) => /^\d+$/.test(text) ? "numbers" : "words",
+    fields.toSorted(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1)).map(([, text]) => text),
+    (text) => /^\d+$/.test(text) ? "numbers" : "words",
   );
-  return [...numbers.slice(0, 1), ...words].map(([, text]) => text);
+  return [...numbers.filter((text, i) => i === 0 || Number(text) > LARGEST_CHANNEL), ...words];
 }
 
 const hasWildcard = (filter: string) => /[+#]/.test(filter);

@@ -160,9 +160,14 @@ Deno.test("K32 the history leaves a disk that is nearly full", async () => {
   await site.publish(...flap("a"));
   assert.equal(stored(site), 1);
   const [provider] = site.broker.providers.values();
-  Object.defineProperty(provider, "diskRoom", { value: { free: 500_000, lacking: 0 } });
+  const room = { free: 500_000, lacking: 0 };
+  Object.defineProperty(provider, "diskRoom", { value: room });
   await site.news();
   assert.deepEqual([(await site.history()).length, stored(site)], [1, 0]);
+  room.free = 1e10;
+  await site.news();
+  await site.restart();
+  assert.equal((await site.history()).length, 1);
 });
 
 Deno.test("K32 deleting a device takes the names out of the broker's own alerts, ended or not", async () => {

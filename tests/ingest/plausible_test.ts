@@ -174,4 +174,18 @@ Deno.test("N110 a number in by means the device's id, and not another device's c
   );
   assert.equal(movedOf(ranges, { id: 7, channel: 2, t: 20 }), undefined);
   assert.deepEqual(movedOf(ranges, { id: 2, channel: 3, t: 20 }), { t: 20 });
+  for (
+    const [by, keys, more] of [
+      [77, "", "alerts: {rules: {r: {table: t, by: channel, value: t, above: 0}}}"],
+      [
+        5,
+        "columns: {bus: INTEGER, slave: INTEGER, t: REAL}, rollups: [{table: r, by: [bus, slave], values: [t]}]",
+      ],
+      [4711, "columns: {fw: TEXT, serial: TEXT, t: REAL}"],
+    ]
+  ) {
+    const own = rangesOf(`{topic: '#', field: t, by: ${by}, plausible: [0, 10]}`, keys, more);
+    const row = { id: 77, channel: 2, bus: 1, slave: 5, fw: "3", serial: "4711", t: 20 };
+    assert.deepEqual(movedOf(own, row), { t: 20 }, `${by}`);
+  }
 });

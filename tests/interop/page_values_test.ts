@@ -86,6 +86,10 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
     await browser.click("#plot :text('Pin')");
     await browser.go(`${url}#overview`);
     await browser.until(".pin", "^Energy.*1(.0)? kWh");
+    await open("topics", { topic: energy, kind: "measurement" });
+    await browser.click("#plot:has([data-kind=measurement]) :text-is('Pin')");
+    await browser.go(`${url}#overview`);
+    await browser.until(".pin:nth-child(2) [data-kind=measurement]", "1.5 kWh");
     await open("tables", { table: "energy" });
     await browser.until("#last-list", "Energy.*1.5 kWh");
   });

@@ -178,3 +178,14 @@ Deno.test("a line shows a sampled sensor's few readings as they are", () => {
   const shown = withMeanOverTime({ points }, { from: T0, to: T0 + 7 * DAY }, { bucketMs: HOUR });
   assert.deepEqual(shown.points.map(({ value }) => value), points.map(({ value }) => value));
 });
+
+Deno.test("a plug rests at a low standby after its only run, and at zero after a long low load", () => {
+  const once = [...steps(T0, T0 + HOUR, MINUTE, () => 2_000), [T0 + HOUR, 5]];
+  assert.equal(overTime(once, T0 + 5 * DAY).totals.gapMs, 0);
+  const daily = steps(T0, T0 + 5 * DAY, DAY, () => 0).flatMap(([at]) => [
+    ...steps(at, at + HOUR, MINUTE, () => 1_000),
+    [at + HOUR, 60],
+    [at + 9 * HOUR, 0],
+  ]);
+  assert.equal(overTime(daily, T0 + 5 * DAY).totals.avg.toFixed(0), "62");
+});

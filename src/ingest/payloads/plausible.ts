@@ -128,9 +128,9 @@ export class PlausibleRanges {
         const text = isWithin(path, each) ? null : row.text(sourceAt(each));
         return typeof text === "string" ? [[each.join("."), text] as const] : [];
       }));
-    const grouped = namesAt(this.grouping);
-    const isDecided = /^\d+$/.test(by) && /^\d+$/.test(grouped[0] ?? "");
-    return grouped.includes(by) || !isDecided && namesAt(this.naming).includes(by);
+    return [this.grouping, [...this.grouping, ...this.naming]].some((paths) =>
+      namesAt(paths).includes(by)
+    );
   }
 }
 
