@@ -71,6 +71,8 @@ export interface DeviceAnswer extends QueryAnswer {
 }
 
 interface RowMarks extends Record<"booleans" | "of_birth", readonly string[]> {
+  /** The newest values that are no readings, by their columns. */
+  readonly invalid?: Cells;
   readonly silent_after_ms?: readonly (readonly [state: Cells[string], ms: number])[];
   /** In a table of single values, what the topic's values are, and whether it has none now. */
   readonly kind?: SingleKind;
@@ -108,6 +110,12 @@ export interface SelectedTable extends TableRow {
 
 export interface OpenTable extends SelectedTable {
   readonly last: Feed<DeviceAnswer>;
+}
+
+/** Returns the newest value that a listed device has sent for a column, if that one is invalid. */
+export function invalidCell({ rows, row_marks }: DeviceAnswer, row: Cells, column: string) {
+  const { invalid = {} } = row_marks[rows.indexOf(row)];
+  return Object.hasOwn(invalid, column) ? invalid[column] : undefined;
 }
 
 const BY_RECEIPT = "Time of receipt";
@@ -272,7 +280,9 @@ export function plottable({ route, columns, items, selection, single, last }: Op
   const all = [...numbers, ...texts].sort(measuredFirst);
   const is = selection[`${items[0]}.eq`];
   const rows = last.body.rows.filter((row) => is === undefined || String(row[items[0]]) === is);
-  const devices = (name: string) => rows.filter((row) => row[name] !== null).length;
+  const devices = (name: string) =>
+    rows.filter((row) => row[name] !== null || invalidCell(last.body!, row, name) !== undefined)
+      .length;
   for (const name of all) if (devices(name) > 0) known.names.add(name);
   const present = all.filter((name) => known.names.has(name) && !isLabel(name));
   const isClock = (name: string) => {

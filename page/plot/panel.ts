@@ -20,7 +20,7 @@ import {
 } from "./described.ts";
 import { linesPicture } from "./lines.ts";
 import type { DrawnLine, Picture, PlotLine, TimeSpan } from "./picture.ts";
-import { absentDevices, briefFormat, silenceMark, staleMark } from "./pin_values.ts";
+import { absentDevices, briefFormat, invalidMark, silenceMark, staleMark } from "./pin_values.ts";
 import { changeSource, type Plot, type PlotSource, timesOf } from "./plot.ts";
 import { fromColumn, shownLines, type TableData } from "./table_source.ts";
 import { timelinePicture } from "./timeline.ts";
@@ -209,6 +209,8 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
       ? (value, decimals) => withUnit(digits(value, decimals), unit)
       : briefFormat(shown, unit);
     const text = picture.reading(shown, at, format);
+    const invalid = plot.to === undefined && at === undefined && invalidMark(shown);
+    if (invalid) return invalid;
     if (!isLarge && plot.to === undefined) return [text, staleMark(shown)];
     return [text, at === undefined && silenceMark(shown)];
   };

@@ -2,7 +2,7 @@
 import { isSilence } from "../../src/operations/topics/measurements.ts";
 import { type Content, h } from "../dom.ts";
 import { duration, fullTime, measured } from "../figures.ts";
-import { type DeviceAnswer, timeOf } from "../open_table.ts";
+import { type DeviceAnswer, invalidCell, timeOf } from "../open_table.ts";
 import { feed, state } from "../state.ts";
 import { badge } from "../table.ts";
 import type { DrawnLine } from "./picture.ts";
@@ -24,13 +24,20 @@ export function briefFormat({ trace, data }: DrawnLine, unit = ""): typeof measu
   };
 }
 
+/** Returns the list of a table's devices, and those of them that the line has. */
+function devicesOf({ name, data: { devices } }: DrawnLine) {
+  const answer = devices &&
+    feed<DeviceAnswer>(devices.route, devices.route, { everyMs: 30_000 }).body;
+  return { answer, own: answer?.rows.filter((row) => devices!.nameOf(row) === name) ?? [] };
+}
+
 /** Returns the time of the last value, if the next one is overdue. */
-function staleSince({ name, trace: { points, lastTimes }, data }: DrawnLine): number | undefined {
+function staleSince(line: DrawnLine): number | undefined {
+  const { trace: { points, lastTimes }, data } = line;
   const last = lastTimes?.at(-1);
   if (last !== undefined) return isSilence(state.me.now_ms - last, lastTimes!) ? last : undefined;
-  const { devices, per, bucketMs = per ? PERIODS[per] : 0 } = data;
-  const answer = devices && feed<DeviceAnswer>(devices.route, devices.route, { everyMs: 30_000 });
-  const own = answer?.body?.rows.filter((row) => devices!.nameOf(row) === name) ?? [];
+  const { per, bucketMs = per ? PERIODS[per] : 0 } = data;
+  const { own } = devicesOf(line);
   if (own.length > 0 && own.every((row) => row._silent === 1 || row._dead === 1)) {
     return Math.max(...own.map(timeOf));
   }
@@ -53,6 +60,13 @@ function silentSince({ trace: { silences } }: DrawnLine): number | undefined {
 /** Marks the last number of a device that has since said that it has none. */
 function gapMark({ trace: { gaps } }: DrawnLine): Content {
   return gaps?.at(-1)?.to === Infinity && badge("ended", "warn");
+}
+
+/** Stands for the last reading of a device that has since sent an invalid value. */
+export function invalidMark(line: DrawnLine): Content {
+  const { answer, own } = devicesOf(line);
+  return own.length === 1 && invalidCell(answer!, own[0], line.data.field) !== undefined &&
+    badge("invalid", "warn");
 }
 
 export function staleMark(line: DrawnLine): Content {

@@ -7,6 +7,7 @@ import {
   type Cells,
   type DeviceAnswer,
   devicesQuery,
+  invalidCell,
   isNumeric,
   isOneValue,
   noteTexts,
@@ -129,7 +130,9 @@ function hasBothKinds(table: SelectedTable): boolean {
 
 function devicesWith(table: SelectedTable, field: string): string {
   const _own = hasBothKinds(table) ? 1 : undefined;
-  return devicesQuery(table, { ...table.selection, has: field, _own, limit: MOST_IN_LEGEND });
+  // A device whose probe has failed keeps its line.
+  const wanted = { has: field, _own, _invalid: 1 };
+  return devicesQuery(table, { ...table.selection, ...wanted, limit: MOST_IN_LEGEND });
 }
 
 function firstTimeOf(rows: readonly Cells[]): number {
@@ -404,13 +407,13 @@ export async function fromColumn(source: PlotSource, range: PlotRange): Promise<
   if (!column && table.columns.some(({ level }) => !level)) {
     throw new Error(`The table ${name} has no column ${field}.`);
   }
-  const { rows, total, booleans, row_marks: marks } = await askInTime<DeviceAnswer>(
-    devicesWith(table, field),
-  );
+  const answer = await askInTime<DeviceAnswer>(devicesWith(table, field));
+  const { rows, total, booleans, row_marks: marks } = answer;
   const known = rows.filter((row) => !isBirth(row, table.selection));
   const isMany = known.length > MOST_LINES || total > MOST_IN_LEGEND;
   const isText = column?.type === "TEXT";
-  const hasWords = known.length > 0 && !known.some((row) => isNumeric(row[field]));
+  const hasWords = known.length > 0 &&
+    !known.some((row) => isNumeric(row[field] ?? invalidCell(answer, row, field) ?? null));
   const isBoolean = !isText && !hasWords && booleans.includes(field);
   const mayBeNumber = single !== undefined &&
     (marks.at(0)?.kind !== "text" || rows[0][single.number] !== null);

@@ -8,6 +8,7 @@ import { exact, fullTime, inHeadline, keptFor, measured, some } from "../figures
 import {
   type Cells,
   type DeviceAnswer,
+  invalidCell,
   isNumber,
   isNumeric,
   isOneValue,
@@ -136,6 +137,10 @@ function groupChoice({ columns }: TableRow, { items: [by], bySender }: OpenTable
   );
 }
 
+function invalidBadge(sent: Cells[string] | undefined): Content {
+  return sent !== undefined && badge(`now invalid: ${sent}`, "warn");
+}
+
 /** Shows a topic's value once. The answer's number may be older than its text. */
 function valueColumn(
   { number, text }: SingleValueColumns,
@@ -144,7 +149,7 @@ function valueColumn(
 ): Column<Cells> {
   const show = (row: Cells) => {
     const { kind, is_empty: isEmpty } = answer.row_marks[answer.rows.indexOf(row)];
-    if (isEmpty || !row[text]) return "–";
+    if (isEmpty || !row[text]) return invalidBadge(invalidCell(answer, row, text)) || "–";
     return read(
       row,
       number,
@@ -187,12 +192,14 @@ function lastValues(
   const cell = (row: Cells, name: string) => {
     const value = row[name];
     const marks = body!.row_marks[body!.rows.indexOf(row)];
+    const invalid = invalidBadge(invalidCell(body!, row, name));
     const isBoolean = body!.booleans.includes(name) || marks.booleans.includes(name);
     return [
       marks.of_birth.includes(name) && h("span.quiet", null, "at birth "),
       value === null
-        ? "–"
+        ? !invalid && "–"
         : read(row, name, isBoolean && typeof value === "number" ? String(value === 1) : value),
+      invalid,
     ];
   };
   const age = (ms: number) => ms > state.me.now_ms + 60_000 ? fullTime(ms) : ago(ms);

@@ -1327,7 +1327,7 @@ paths:
         names the columns that hold only true and false. row_marks has each row's own booleans, and in of_birth the columns that may
         have changed since a Sparkplug birth. With by=_sender, _dead is 1 after a death, and null if time ran out before it was read.
         In a table of single values, row_marks also has kind, which is number or text by the topic's recent values, and is_empty, which
-        is true if its last row has no value.
+        is true if its last row has no value. If a column's newest value is below _invalid, row_marks has it in invalid.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}
@@ -1335,6 +1335,7 @@ paths:
         - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
         - {name: has, in: query, description: A column in which a device must have a value., schema: {type: string}}
         - {name: _runs, in: query, description: "With any value and has, each of row_marks lists the recent states of that column in silent_after_ms, each with the pause that makes it unknown, or 0.", schema: {type: string}}
+        - {name: _invalid, in: query, description: "With any value, an invalid one satisfies has too.", schema: {type: string}}
         - {name: _own, in: query, description: "With any value and has, a table of single values lists only the topics whose kind suits that column.", schema: {type: string}}
         - {name: sort, in: query, description: "A column or _time. A leading - reverses the order.", schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200, default: 50}}

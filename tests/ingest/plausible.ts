@@ -96,6 +96,10 @@ export async function assertPlausible(url?: string): Promise<void> {
     assert.deepEqual((await temps(table)).sort(), expected, table);
     assert.deepEqual((await site.get(`ingest/${table}/misfits`)).misfits, [], table);
   }
+  for (const table of tables.slice(0, -1)) {
+    const { rows, row_marks } = await site.get(`ingest/${table}/devices?topic=${table}/a`);
+    assert.deepEqual([rows[0].temp, row_marks[0].invalid], [-4, { temp: -127 }], table);
+  }
   const { rows } = await site.get("ingest/cold?topic=cold/a");
   assert.deepEqual(rows.length, 2);
   assert.deepEqual(rows[0].doc, { t: T + 1, id: 800, hum: 70, _invalid: { temp: -127 } });

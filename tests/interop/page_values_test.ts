@@ -15,6 +15,11 @@ ingest:
     - {filter: shellies/+/energy, table: energy, columns: {value: {type: REAL, from: payload}}}
     - {filter: doors/+, table: doors, columns: {contact: INTEGER}}
     - {filter: cold/+, table: cold}
+    - {filter: probes/+, table: probes, columns: {temp: REAL, hum: REAL}}
+    - filter: bare/+
+      table: bare
+      store_cleared: true
+      columns: {number: {type: REAL, from: payload}, text: {type: TEXT, from: payload}}
     - filter: radio
       table: radio
       columns: {channel: INTEGER, id: INTEGER, t: REAL}
@@ -246,6 +251,33 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
       await browser.until("#plot:has(#add-alert) .legend", "^(?=[^]*10.1 °C)(?=[^]*101)");
     }
   });
+
+  for (const [table, field] of [["probes", "temp"], ["bare", undefined]]) {
+    await t.step(
+      `a failed probe keeps its line, and its last reading is marked: ${table}`,
+      async () => {
+        const value = { topic: `${table}/+`, field, plausible: ["-60", "60"] };
+        await hour.ask(operator, "/v1/operations/edits", "POST", { change: "set-value", value });
+        const payloads = (...temps) => temps.map((temp) => field ? { temp, hum: 50 } : temp);
+        // With many devices, only the recent rows of each are read.
+        for (let i = 1; i < 30; i++) await send(`${table}/n${i}`, ...payloads(5.5, 6.5));
+        await send(`${table}/early`, ...payloads(-17.5, -18.5, ...Array(60).fill(-127)));
+        await send(`${table}/late`, ...payloads(-127, -19.5, -20.5, 85));
+        await send(`${table}/mended`, ...payloads(-21.5, -127, -22.5));
+        await open("tables", { table, field: field ?? "number" });
+        await browser.evaluate("location.reload()");
+        await browser.until(
+          "#plot .legend",
+          "earlyinvalidlateinvalidmended-22.5n",
+        );
+        await browser.until("#plot .figures", "values 16$");
+        await browser.until("#last-list", "early.*invalid: -127[^]*late.*invalid: 85");
+        assert.equal((await browser.texts("#last-list .badge")).length, 2);
+        await browser.screenshot(`${SHOTS}values-invalid-${table}.png`, 1400);
+        await assertFits(browser, 375);
+      },
+    );
+  }
 
   assert.deepEqual((await browser.heard()).complaints, []);
 });

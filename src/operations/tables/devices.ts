@@ -15,7 +15,7 @@ import { BadParameter, readLimit, single, splitKeys } from "./parameters.ts";
 import { RecentReader, type RecentRow, type RecentRows } from "./recent_rows.ts";
 import { kindOfValues, type SingleKind } from "./value_kind.ts";
 
-const OWN_PARAMETERS = ["sort", "has", "limit", "_runs", "_own"];
+const OWN_PARAMETERS = ["sort", "has", "limit", "_runs", "_own", "_invalid"];
 const PARAMETERS = ["topic", "by", "time", ...OWN_PARAMETERS];
 
 const DEVICES = 50;
@@ -42,11 +42,20 @@ interface CellMarks {
   readonly booleans: Set<string>;
   /** The value is from the sender's birth, and older data may have changed it. */
   readonly ofBirth: Set<string>;
+  /** The newest value, if it is invalid. The cell then has an older one, or none. */
+  readonly invalid: Map<string, Cell>;
   /** With `_runs`, the recent states of the column `has`, and the pause that makes each unknown. */
   silentAfter?: [state: Cell, ms: number][];
   /** In a table of single values, what the recent values are, and whether the last row has none. */
   kind?: SingleKind;
   isEmpty?: boolean;
+}
+
+const shortened = (cell: Cell) => typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell;
+
+/** Returns a row's value for a column, even if it is invalid. */
+function sentCell({ values, invalid }: RecentRow, column: Column): Cell {
+  return values.cell(column) ?? invalid?.cell(column) ?? null;
 }
 
 /** Returns the parameters of the query for each device's last row. */
@@ -98,9 +107,10 @@ export class DeviceList {
       total: this.#total,
       booleans: [...booleans.difference(this.#notBoolean)],
       row_marks: this.#listed.map((row) => this.#marksOf(row))
-        .map(({ booleans, ofBirth, silentAfter, kind, isEmpty }) => ({
+        .map(({ booleans, ofBirth, invalid, silentAfter, kind, isEmpty }) => ({
           booleans: [...booleans],
           of_birth: [...ofBirth],
+          invalid: invalid.size > 0 ? Object.fromEntries(invalid) : undefined,
           silent_after_ms: silentAfter,
           kind,
           is_empty: isEmpty,
@@ -119,8 +129,10 @@ export class DeviceList {
     const [sorted, wanted] = [sort?.replace(/^-/, ""), has].map((name) => this.#placeOf(name));
     const lacks = (row: DeviceRow, place: number) => Number(row[place] === null);
     const isOwnOnly = this.#single !== undefined && has !== undefined && parameters.has("_own");
+    const hasInvalid = (row: DeviceRow) =>
+      parameters.has("_invalid") && this.#marks.get(row)?.invalid.has(has ?? "");
     const isUnwanted = (row: DeviceRow) =>
-      isOwnOnly ? Number(this.#ownColumn(row) !== has) : lacks(row, wanted);
+      isOwnOnly ? Number(this.#ownColumn(row) !== has) : hasInvalid(row) ? 0 : lacks(row, wanted);
     // A topic whose last row has no value may be of the wanted kind, so it precedes the others.
     const rank = (row: DeviceRow) => isOwnOnly && !this.#ownColumn(row) ? 0.5 : isUnwanted(row);
     const order = (a: DeviceRow, b: DeviceRow) =>
@@ -211,7 +223,7 @@ export class DeviceList {
             if (cell === null) continue;
             hasRepeats ||= cell === last;
             last = cell;
-            runs.add(at, typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell);
+            runs.add(at, shortened(cell));
           }
           this.#marksOf(row).silentAfter = [...runs.silentAfterByState()];
         }
@@ -223,7 +235,7 @@ export class DeviceList {
   #marksOf(row: DeviceRow): CellMarks {
     return this.#marks.getOrInsertComputed(
       row,
-      () => ({ booleans: new Set(), ofBirth: new Set() }),
+      () => ({ booleans: new Set(), ofBirth: new Set(), invalid: new Map() }),
     );
   }
 
@@ -236,11 +248,23 @@ export class DeviceList {
 
   #fill(row: DeviceRow, recent: readonly RecentRow[]): void {
     for (const i of this.query.values.keys()) this.#fillCell(row, i, recent);
+    if (recent.some(({ invalid }) => invalid)) this.#markInvalid(row, recent);
     if (this.#single === undefined || recent.length === 0) return;
     const text = this.#columns.get(this.#single.text)!;
     const marks = this.#marksOf(row);
-    marks.kind = kindOfValues(recent.map(({ values }) => values.cell(text)));
+    marks.kind = kindOfValues(recent.map((each) => sentCell(each, text)));
     marks.isEmpty = !this.#latest(recent).values.cell(text);
+  }
+
+  #markInvalid(row: DeviceRow, recent: readonly RecentRow[]): void {
+    const { invalid } = this.#marksOf(row);
+    for (const name of this.query.values) {
+      const column = this.#columns.get(name)!;
+      const having = recent.filter((each) => sentCell(each, column) !== null);
+      const last = having.length > 0 ? this.#latest(having) : undefined;
+      if (last?.values.cell(column) === null) invalid.set(name, shortened(sentCell(last, column)));
+      else invalid.delete(name);
+    }
   }
 
   /** @param i the place of the column among the query's values */
@@ -253,7 +277,7 @@ export class DeviceList {
     const cell = this.#latest(having).values.cell(column);
     // A sender's last row by time may be from before its birth.
     if (bySender) row[place] = null;
-    row[place] ??= typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell;
+    row[place] ??= shortened(cell);
     const { booleans } = this.#marksOf(row);
     const isBoolean = (typeof row[place] !== "number" || [0, 1].includes(row[place])) &&
       having.every(({ values }) => typeof values.found(column.source) === "boolean");

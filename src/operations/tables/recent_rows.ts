@@ -1,6 +1,7 @@
 /** Reads the rows that a topic or a Sparkplug sender got last, for the list of devices. */
 import type { Column } from "../../config/ingest/table.ts";
 import { type SparkplugSender, sparkplugSender } from "../../ingest/facts/sender.ts";
+import { invalidPartOf } from "../../ingest/payloads/invalid_values.ts";
 import {
   isBacklogRow,
   isHistoricalRow,
@@ -22,6 +23,8 @@ export interface RecentRow {
   readonly at: number;
   readonly doc: string;
   readonly values: RowValues;
+  /** Those that are no readings, if it has any. */
+  readonly invalid?: RowValues;
 }
 
 export interface RecentRows {
@@ -138,8 +141,12 @@ export class RecentReader {
     const { table, time } = this;
     const answer = await this.store.query({ table, conditions: [], ...query });
     const rows = answer.rows.filter(({ isJson }) => isJson).map(({ id, receivedAt, doc }) => {
-      const values = new RowValues(query.topic, doc);
-      return { id, receivedAt, doc, values, at: Number((time && values.cell(time)) ?? receivedAt) };
+      const parsed = JSON.parse(doc);
+      const values = new RowValues(query.topic, doc, parsed);
+      const part = invalidPartOf(parsed);
+      const invalid = part && new RowValues(query.topic, JSON.stringify(part), part);
+      const at = Number((time && values.cell(time)) ?? receivedAt);
+      return { id, receivedAt, doc, values, invalid, at };
     });
     return { rows, next: answer.next };
   }
