@@ -32,7 +32,8 @@ import { Senders } from "./senders.ts";
 import { ALERTS_HOLDER } from "./table_rule.ts";
 import { TableRules } from "./table_rules.ts";
 import { TEST_LASTS_MS, testAlert } from "./test_alert.ts";
-import { RuleWatch, type WatchDependencies } from "./watch.ts";
+import { RuleWatch } from "./watch.ts";
+import type { WatchDependencies } from "./watch_terms.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
 
 const TICK_MS = 1_000;
@@ -342,7 +343,7 @@ export class Alerts {
     return this.watches.flatMap((watch) => {
       const { columns } = watch;
       return watch.firing().map((message) => {
-        const alert = { ...message, ...columns, ...watch.muteOf(message) };
+        const alert = { ...message, ...columns, ...watch.announcer.muteOf(message) };
         return namesClients || watch !== this.#own ? alert : this.#withoutNames(alert);
       });
     });
@@ -371,7 +372,7 @@ export class Alerts {
   /** Deletes the history of these devices' topics, also in tables that no longer have a route. */
   async forgetTopics(filter: string): Promise<void> {
     // These name topics and client ids in free text, and nothing tells which id a device had.
-    this.#own?.forgetNames();
+    this.#own?.announcer.forgetNames();
     this.history.forgetNames();
     await this.#forget((table, topic) => table !== undefined && matches(filter, topic));
   }

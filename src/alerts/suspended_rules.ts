@@ -1,5 +1,6 @@
 import { type DeviceNote, isWell } from "./device.ts";
-import { RuleWatch, type WatchDependencies } from "./watch.ts";
+import { RuleWatch } from "./watch.ts";
+import type { WatchDependencies } from "./watch_terms.ts";
 
 /**
  * Keeps the alerts of the rules that are gone only because the page's file is missing. They stay as

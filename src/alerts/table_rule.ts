@@ -29,7 +29,8 @@ import {
 import type { Provenance } from "./senders.ts";
 import { advanceSender, isBeforeBirth, isSuperseded, outranks, yieldingTo } from "./ranking.ts";
 import type { LastReadings } from "./stored_rows.ts";
-import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
+import { RuleWatch } from "./watch.ts";
+import type { WatchDependencies, WatchTerms } from "./watch_terms.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
 export const MOST_DEVICES = 200_000;
@@ -86,7 +87,7 @@ export class TableRule {
     const { time, byOrigin, hasSparkplug, repeatIntervalMs, devices } = this.rule;
     return this.judging || !this.matched || this.isSilence || time.source !== undefined ||
       byOrigin || hasSparkplug || devices !== undefined ||
-      Boolean(repeatIntervalMs) && this.watch.active > 0 || this.watch.muted > 0;
+      Boolean(repeatIntervalMs) && this.watch.active > 0 || this.watch.announcer.muted > 0;
   }
 
   take(row: WatchedRow, from: Provenance, isLateWill = false, clientId?: string): void {

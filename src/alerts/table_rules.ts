@@ -26,7 +26,7 @@ import { type LastReadings, lastReadings, newestRow, storedDevices } from "./sto
 import { SuspendedRules } from "./suspended_rules.ts";
 import { MOST_DEVICES, TableRule } from "./table_rule.ts";
 import { UnstoredReadings, watchedRowOf } from "./unstored_readings.ts";
-import type { WatchDependencies } from "./watch.ts";
+import type { WatchDependencies } from "./watch_terms.ts";
 import { watchedTopic } from "./watched_topic.ts";
 
 const READ_AGAIN_MS = 10_000;

@@ -1,4 +1,4 @@
-import type { Log } from "../platform/log/log.ts";
+import { Announcer } from "./announcer.ts";
 import { columnsOfSubject, type ReadingValue } from "./conditions.ts";
 import {
   type DeviceNote,
@@ -8,60 +8,15 @@ import {
   stateOf,
   type WatchedDevice,
 } from "./device.ts";
-import { type AlertHistory, type EndedAlert, timesOf } from "./history.ts";
-import type { AlertJournal } from "./journal.ts";
-import {
-  type AlertMessage,
-  alertTopicOf,
-  deviceText,
-  headingOf,
-  roughDuration,
-} from "./messages.ts";
-import { endingOf, type MutedAlert, Mutes } from "./mutes.ts";
-import { OthersAlert } from "./others.ts";
+import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
-import type { RunningTime } from "./running_time.ts";
-import { SharedOutage } from "./shared_outage.ts";
+import type { WatchDependencies, WatchTerms } from "./watch_terms.ts";
 
-/** Beyond this many firing alerts of a rule, one further alert says how many more there are. */
-const MOST_FIRING = 1_000;
-
-/** Repeats take only half of the journal, so that a long outage of storage leaves room for changes. */
-const MOST_WAITING_TO_REPEAT = 5_000;
-
-/** The device that stands for the alerts without a message of their own. No topic is empty. */
+/** The name of the announcer's `others`. No topic is empty. */
 const OTHERS: DeviceName = { topic: "" };
 
 /** An alert flaps if it fires so many times, each within the pause after its last resolution. */
 const FLAPPING = { times: 5, pauseMs: 3_600_000 };
-
-export interface WatchDependencies {
-  readonly history?: AlertHistory;
-  readonly journal: Pick<AlertJournal, "note" | "hasRoom" | "waiting">;
-  readonly time: RunningTime;
-  readonly log: Pick<Log, "info" | "warn">;
-  readonly brokerId: string;
-  /** Returns for how long the broker itself may have kept a client from sending. */
-  readonly stalledMs?: (clientId: string) => number;
-}
-
-/** What a watch needs to know of its rule. */
-export interface WatchTerms {
-  /** The names of what the rule watches. A rule that keeps none of them needs a new watch. */
-  readonly subjects: readonly string[];
-  readonly title?: string;
-  readonly repeatIntervalMs?: number;
-  readonly forMs?: number;
-  readonly keepFiringForMs?: number;
-  readonly silentForMs?: number;
-  readonly outageGraceMs?: number;
-  /** True if storage is to keep when each device was last heard, which outlasts its rows. */
-  readonly notesAll?: boolean;
-  /** @param isBrief true if the condition has not held for `forMs` */
-  sentence(device: WatchedDevice, firing: boolean, isBrief?: boolean): string;
-  /** Returns the alert's text for those who may see no topics and client ids, if that differs. */
-  unnamedText?(device: WatchedDevice): string | undefined;
-}
 
 /**
  * Keeps the alerts of one rule. It is told whether the condition holds, and compares nothing itself.
@@ -70,9 +25,7 @@ export interface WatchTerms {
  * well --holds--> pending --for--> active --no longer holds--> still active --keep_firing_for--> well
  * ```
  *
- * An active alert is announced, unless the rule has too many, too many changes wait, or its device
- * has died together with many others. A muted alert goes through the same states, and the history
- * follows them, but nothing is announced.
+ * Its `announcer` decides which of these changes get a message.
  */
 export class RuleWatch {
   readonly devices = new Map<string, WatchedDevice>();
@@ -82,13 +35,7 @@ export class RuleWatch {
   flappedAt = -Infinity;
   /** The table and the columns that the rule watches. */
   columns: ReturnType<typeof columnsOfSubject>;
-  readonly #announced = new Set<WatchedDevice>();
-  /** The devices whose announcement, or whose resolution, has to wait. */
-  readonly #waiting = new Set<WatchedDevice>();
-  readonly #outage = new SharedOutage(this.devices);
-  readonly #others: WatchedDevice;
-  readonly #othersAlert: OthersAlert;
-  readonly #mutes: Mutes;
+  readonly announcer: Announcer;
   /** No period of a device runs out before this running time. */
   #dueAt = Infinity;
 
@@ -98,51 +45,16 @@ export class RuleWatch {
     private readonly deps: WatchDependencies,
   ) {
     this.columns = columnsOfSubject(terms.subjects[0]);
-    this.#others = this.#made(OTHERS);
-    this.#othersAlert = new OthersAlert(this.#others, this.#outage);
-    this.#mutes = new Mutes(deps.time);
+    this.announcer = new Announcer(this, this.#made(OTHERS), deps);
   }
 
   /** The number of active alerts, announced or not. */
   get active(): number {
-    return this.#announced.size + this.#unannounced;
-  }
-
-  get #unannounced(): number {
-    return this.#waiting.values().reduce((sum, { active }) => sum + Number(active), 0);
-  }
-
-  /** How many of the `active` alerts are muted. */
-  get muted(): number {
-    return this.#activeAmong(this.#mutes.lasting());
-  }
-
-  #activeAmong(devices: readonly WatchedDevice[]): number {
-    return devices.filter((device) => device.active || this.#announced.has(device)).length;
-  }
-
-  /** Returns undefined unless the alert is muted. */
-  muteOf(name: DeviceName): MutedAlert | undefined {
-    const device = name.topic === "" ? this.#others : this.find(name);
-    const end = device && this.#mutes.endOf(device);
-    if (device === undefined || end === undefined) return undefined;
-    const count = device === this.#others ? this.#unannounced : undefined;
-    const says = count === undefined
-      ? this.#sentenceNow(device)
-      : `${count} firing without a message of their own`;
-    const holds = device.holds || Boolean(count);
-    const since_now = device.active ? new Date(device.since).toISOString() : undefined;
-    return { muted_until: new Date(end).toISOString(), holds, text_now: `${says}.`, since_now };
-  }
-
-  /** A muted alert stays firing, so its condition need not have lasted. */
-  #sentenceNow(device: WatchedDevice): string {
-    const isBrief = this.deps.time.running() - device.changedAt < (this.terms.forMs ?? 0);
-    return this.terms.sentence(device, device.holds, isBrief);
+    return this.announcer.active;
   }
 
   firing(): AlertMessage[] {
-    return [this.#others, ...this.#announced].flatMap(({ announced }) => announced ?? []);
+    return this.announcer.firing();
   }
 
   isAbout(subjects: readonly string[]): boolean {
@@ -200,7 +112,10 @@ export class RuleWatch {
   restore(note: DeviceNote): void {
     const { subject, periods } = note;
     const state = stateOf(note);
-    const device = Object.assign(state.topic === "" ? this.#others : this.add(state), state);
+    const device = Object.assign(
+      state.topic === "" ? this.announcer.others : this.add(state),
+      state,
+    );
     if (periods === undefined) device.beganAt -= Math.max(0, this.deps.time.wall() - state.since);
     device.stored = "current";
     for (const key of ["heardAt", "changedAt", "beganAt", "announcedAt"] as const) {
@@ -212,13 +127,9 @@ export class RuleWatch {
     if (periods?.heardAt === undefined && state.receivedAt) {
       this.heardBefore(device, state.receivedAt);
     }
-    this.#mutes.restore(device);
+    this.announcer.restore(device);
     if (subject !== this.terms.subjects[0] || !this.#needsNote(device)) this.note(device);
-    if (device === this.#others) return;
-    this.#outage.restore(device);
-    if (device.announced !== undefined) this.#announced.add(device);
-    if (device.active !== (device.announced !== undefined)) this.#waiting.add(device);
-    this.#dueAt = 0;
+    if (device !== this.announcer.others) this.#dueAt = 0;
   }
 
   /** Counts a device's silence from a stored row. */
@@ -265,7 +176,7 @@ export class RuleWatch {
     if (holds !== device.holds) device.changedAt = at;
     device.changedAtOrigin = origin;
     device.holds = holds;
-    if (!holds && !device.active) this.#outage.leave(device);
+    if (!holds && !device.active) this.announcer.leaveOutage(device);
     const wasActive = device.active;
     this.#advance(device, at);
     if (device.active === wasActive) this.note(device);
@@ -279,76 +190,8 @@ export class RuleWatch {
 
   /** Fires a pending alert without its period, and announces a firing one whose value is new. */
   fireNow(device: WatchedDevice): void {
-    const { announced, value = null } = device;
-    if (announced === undefined || !device.active) {
-      this.#advance(device, this.deps.time.running(), 0);
-    } else if (device.mute !== undefined) {
-      const { firedText } = device;
-      device.firedText = this.#textOf(true, this.terms.sentence(device, true));
-      if (device.firedText !== firedText) this.note(device);
-    } else if (announced.value !== value && this.deps.journal.hasRoom) {
-      device.firedText = undefined;
-      this.#publish(device, true, value, this.terms.sentence(device, true));
-    }
-  }
-
-  /**
-   * Mutes the firing alerts that have this topic and `by`, or all. Zero ends their mutes. The alert
-   * that counts others takes those along. Returns undefined if no such alert fires.
-   */
-  mute(
-    { topic, by }: Partial<DeviceName>,
-    forMs: number,
-  ): { count: number; until: number } | undefined {
-    const named = [this.#others, ...this.#announced].filter((device) =>
-      device.announced !== undefined && device.topic === (topic ?? device.topic) &&
-      device.by === (by ?? device.by)
-    );
-    if (named.length === 0) return undefined;
-    const counted = named[0] !== this.#others
-      ? []
-      : [...this.#waiting.union(this.#mutes.devices)].filter(({ announced }) => !announced);
-    const devices = [...counted, ...named].filter(({ mute }) => forMs > 0 || mute !== undefined);
-    const { until } = this.#mutes.begin(devices, forMs, topic === undefined && by === undefined);
-    for (const device of devices) this.note(device);
-    const count = this.#activeAmong(devices);
-    if (!this.paused) this.#endMutes();
-    return { count, until };
-  }
-
-  #endMutes(): void {
-    const over = this.#mutes.over();
-    if (over.length === 0 || !this.deps.journal.hasRoom) return;
-    const others = this.#others;
-    const now = this.deps.time.running();
-    const endsOthers = over.includes(others);
-    if (endsOthers) this.#mutes.end(others);
-    const together = [];
-    for (const device of over) {
-      if (device === others) continue;
-      // It still fires for its receivers, so it is not resolved only to wait for its `for` again.
-      if (device.announced !== undefined && device.holds) this.#advance(device, now, 0);
-      const { ofRule } = device.mute!;
-      this.#mutes.end(device);
-      if (!device.active || device.announced === undefined) this.#announce(device);
-      else if (ofRule) together.push(Object.assign(device, { announcedAt: now }));
-      else this.#tellOfEnd(device, 1);
-      this.note(device);
-    }
-    if (endsOthers) {
-      for (const device of this.#waiting) this.#announce(device);
-      this.note(others);
-      this.#tellOfOthers(true);
-      if (others.announced !== undefined) return;
-    }
-    // The last one speaks for all, so that a kill between two transactions does not repeat the count.
-    if (together.length > 0) this.#tellOfEnd(together.at(-1)!, together.length);
-  }
-
-  #tellOfEnd(device: WatchedDevice, firing: number): void {
-    const wellForMs = device.holds ? 0 : this.terms.keepFiringForMs;
-    const says = `${this.#sentenceNow(device)}. ${endingOf(firing, wellForMs)}`;
-    this.#publish(device, true, device.value ?? null, says);
+    if (device.announced !== undefined && device.active) this.announcer.renew(device);
+    else this.#advance(device, this.deps.time.running(), 0);
   }
 
   /** Ends the periods that have run out. Call it every second. */
@@ -366,26 +209,11 @@ export class RuleWatch {
         else this.#dueAt = Math.min(this.#dueAt, now.running + leftMs);
       }
     }
-    this.#endMutes();
-    for (const device of this.#waiting) this.#announce(device);
-    this.#tellOfOthers();
-    if (this.terms.repeatIntervalMs) this.#repeat(this.terms.repeatIntervalMs);
+    this.announcer.tick();
   }
 
   #stalledMs({ clientId }: WatchedDevice): number {
     return clientId === undefined ? 0 : this.deps.stalledMs?.(clientId) ?? 0;
-  }
-
-  #repeat(intervalMs: number): void {
-    const now = this.deps.time.running();
-    for (const device of this.#announced) {
-      if (this.deps.journal.waiting >= MOST_WAITING_TO_REPEAT) return;
-      // A reminder that falls due while the value is well goes out if the value turns bad again.
-      if (!device.holds || device.mute || now - device.announcedAt < intervalMs) continue;
-      const says = this.terms.sentence(device, true);
-      const lasted = roughDuration(now - device.beganAt);
-      this.#publish(device, true, device.value ?? null, `${says}. The alert has lasted ${lasted}`);
-    }
   }
 
   /** Ends the device's period if it had run out by the running time `at`. */
@@ -401,12 +229,7 @@ export class RuleWatch {
     }
     device.active = device.holds;
     if (device.active) this.#begin(device, now);
-    else {
-      this.#outage.leave(device);
-      this.#record(device, "resolved");
-    }
-    this.note(device);
-    this.#announce(device);
+    this.announcer.follow(device);
   }
 
   #begin(device: WatchedDevice, now: number): void {
@@ -418,33 +241,6 @@ export class RuleWatch {
     device.since = Math.min(time.wall() - lastedMs, recorded ?? Infinity);
     device.flaps = now - device.announcedAt < FLAPPING.pauseMs ? device.flaps + 1 : 1;
     if (device.flaps >= FLAPPING.times) this.flappedAt = now;
-    if (this.#isInGrace(device)) this.#outage.consider(device);
-    if (device.announced === undefined) return;
-    device.firedText = this.#textOf(true, this.#sentenceNow(device));
-  }
-
-  /** Gives an alert that was announced its entry in the history. The caller must note the device. */
-  #record(device: WatchedDevice, ended: EndedAlert["ended"]): void {
-    const { topic, by, firedText: text } = device;
-    if (text === undefined) return;
-    device.firedText = undefined;
-    const { name: rule, terms, deps: { time, history } } = this;
-    history?.add(
-      {
-        rule,
-        title: terms.title,
-        topic,
-        by,
-        ...this.columns,
-        text,
-        unnamed: terms.unnamedText?.(device),
-        // A silence ends when the broker hears the device, whenever a gateway did.
-        ...timesOf(device, time, ended === "resolved" && !terms.silentForMs, terms.keepFiringForMs),
-        ended,
-      },
-      this.#keyOf(device),
-      time.isOfThisRun(device.beganAt),
-    );
   }
 
   /** Corrects when the alerts of this run began. Their messages stay as they were sent. */
@@ -457,67 +253,13 @@ export class RuleWatch {
     }
   }
 
-  #isInGrace({ beganAt }: WatchedDevice): boolean {
-    const { outageGraceMs } = this.terms;
-    return outageGraceMs !== undefined && this.deps.time.running() - beganAt < outageGraceMs;
-  }
-
-  #announce(device: WatchedDevice): void {
-    const { active, value = null } = device;
-    if (active === (device.announced !== undefined) || device.mute && !active) {
-      this.#waiting.delete(device);
-      return;
-    }
-    if (device.mute !== undefined) return void this.#waiting.add(device);
-    // A device that is back stays in the outage while its `keep_firing_for` runs.
-    if (device.inOutage && device.holds && !this.#isInGrace(device)) this.#outage.leave(device);
-    // While the count is muted, nothing else would tell of a further device.
-    const isBeyondLimit = active &&
-      this.#announced.size >= MOST_FIRING * (this.#others.mute ? 2 : 1);
-    if (!this.deps.journal.hasRoom || isBeyondLimit || device.inOutage) {
-      this.#waiting.add(device);
-      return;
-    }
-    this.#waiting.delete(device);
-    this.#publish(device, active, value, this.terms.sentence(device, active));
-  }
-
-  #tellOfOthers(endsMute = false): void {
-    const others = this.#others;
-    const { time, journal } = this.deps;
-    const { size } = this.#announced;
-    const isOutage = size < MOST_FIRING && this.#outage.hasActive;
-    const count = size < MOST_FIRING && !others.mute ? 0 : this.#unannounced;
-    if (!isOutage && count === 0 && others.firedText !== undefined) {
-      this.#record(others, "resolved");
-      this.note(others);
-    }
-    if (others.mute !== undefined || !journal.hasRoom) return;
-    const now = time.running();
-    const due = isOutage
-      ? this.#othersAlert.ofOutage(this.terms.outageGraceMs ?? 0, now, endsMute)
-      : this.#othersAlert.ofCount(count, size, now, endsMute);
-    if (due === undefined) return;
-    if (due.count === 0) return this.#publish(others, false, 0, due.says);
-    if (others.firedText === undefined) Object.assign(others, { since: time.wall(), beganAt: now });
-    // The history keeps the height of a storm.
-    if (due.count > Number(others.announced?.value)) others.firedText = undefined;
-    if (due.unnamed) others.firedText ??= this.#textOf(true, due.unnamed);
-    const ending = endsMute ? `. ${endingOf(this.active)}` : "";
-    this.#publish(others, true, due.count, due.says + ending);
-  }
-
   /** Ends a device's alert at once, and forgets the device unless it is `dismissed`. */
   end(device: WatchedDevice, why: string, dismissed = false): void {
-    this.#record(device, dismissed ? "dismissed" : "removed");
-    this.#mutes.end(device);
+    this.announcer.withdraw(device, dismissed ? "dismissed" : "removed");
     Object.assign(device, { holds: false, active: false, dismissed, value: undefined });
-    this.#waiting.delete(device);
-    this.#outage.leave(device);
     if (!dismissed) this.devices.delete(deviceKey(device));
-    if (device.announced === undefined) return this.note(device);
-    const name = device.topic === "" ? "the count of further alerts" : deviceText(device);
-    this.#publish(device, false, null, `${name} is no longer watched, because ${why}`);
+    if (device.announced === undefined) this.note(device);
+    else this.announcer.tellOfRemoval(device, why);
   }
 
   endErased(isErased: (device: DeviceName) => boolean): void {
@@ -526,49 +268,9 @@ export class RuleWatch {
     }
   }
 
-  /** Gives the firing alerts their `unnamedText` for the history. */
-  forgetNames(): void {
-    for (const device of this.#announced) {
-      if (device.firedText === undefined) continue;
-      device.firedText = this.terms.unnamedText?.(device) ?? device.firedText;
-      this.note(device);
-    }
-  }
-
   /** Ends all alerts. The watch must not be used afterwards. */
   close(why: string): void {
     for (const device of this.#noted()) this.end(device, why);
-  }
-
-  #textOf(firing: boolean, says: string): string {
-    return `${headingOf(this.name, this.terms.title, firing)}: ${says}.`;
-  }
-
-  #publish(device: WatchedDevice, firing: boolean, value: ReadingValue | null, says: string): void {
-    const { name: rule, terms: { title }, deps: { time, log, brokerId } } = this;
-    const { topic, by } = device;
-    const wall = time.wall();
-    const message: AlertMessage = {
-      state: firing ? "firing" : "resolved",
-      rule,
-      ...title !== undefined && { title },
-      topic,
-      by,
-      value,
-      since: new Date(firing ? device.since : wall).toISOString(),
-      text: this.#textOf(firing, says),
-      broker: brokerId,
-      time: new Date(wall).toISOString(),
-    };
-    const fields = { rule, topic, by, text: says };
-    if (!firing) log.info("an alert is resolved", fields);
-    else if (device.announced === undefined) log.info("an alert is firing", fields);
-    device.announcedAt = time.running();
-    device.announced = firing ? message : undefined;
-    if (firing) device.firedText ??= message.text;
-    if (firing && device !== this.#others) this.#announced.add(device);
-    else this.#announced.delete(device);
-    this.note(device, message);
   }
 
   /**
@@ -593,7 +295,9 @@ export class RuleWatch {
   }
 
   #noted(): WatchedDevice[] {
-    return [...this.devices.values(), this.#others].filter((device) => this.#needsNote(device));
+    return [...this.devices.values(), this.announcer.others].filter((device) =>
+      this.#needsNote(device)
+    );
   }
 
   #needsNote(device: WatchedDevice): boolean {
@@ -610,10 +314,10 @@ export class RuleWatch {
     const { name, terms: { subjects } } = this;
     device.stored = stored;
     const note = this.#needsNote(device) ? noteOf(device, name, subjects) : undefined;
-    this.deps.journal.note(this.#keyOf(device), note, message);
+    this.deps.journal.note(this.keyOf(device), note, message);
   }
 
-  #keyOf(device: WatchedDevice): string {
+  keyOf(device: WatchedDevice): string {
     return `device/${alertTopicOf(this.name, device)}`;
   }
 }

@@ -95,7 +95,7 @@ Deno.test("K31 K32 a mute is quiet, ends with one message by either clock, and c
       const isFiring = site.told.at(-1)?.state === "firing";
       if (typeof event === "number") {
         const forMs = event * 1_000;
-        assert.equal(site.watch.mute(DOOR, forMs) !== undefined, isFiring);
+        assert.equal(site.watch.announcer.mute(DOOR, forMs) !== undefined, isFiring);
         if (isFiring && (mute || forMs > 0)) {
           mute = { until: site.wall + forMs, from: site.time.running(), forMs };
         }
@@ -107,7 +107,7 @@ Deno.test("K31 K32 a mute is quiet, ends with one message by either clock, and c
       hasSkippedFor ||= isOver && holds && !active;
       const states = site.told.slice(before).map(({ state }) => state);
       assert.equal(states.length, isOver ? 1 : 0);
-      if (!isOver) assert.equal(site.watch.muteOf(DOOR)!.holds, holds);
+      if (!isOver) assert.equal(site.watch.announcer.muteOf(DOOR)!.holds, holds);
       else if (holds || !hasSkippedFor) {
         assert.equal(states[0], holds || active ? "firing" : "resolved");
         endings++;
@@ -129,9 +129,9 @@ Deno.test("K31 K32 a mute is quiet, ends with one message by either clock, and c
 Deno.test("a mute does not come back for an alert that an older release has fired anew", () => {
   const site = new Site({});
   site.read(1);
-  site.watch.mute(DOOR, 60_000);
+  site.watch.announcer.mute(DOOR, 60_000);
   const { mute, firedText, lastTold } = site.stored!;
-  site.watch.mute(DOOR, 0);
+  site.watch.announcer.mute(DOOR, 0);
   site.pass(1_000);
   for (const value of [0, 2]) site.read(value);
   // Release 0.8.0 keeps the fields that it does not know.

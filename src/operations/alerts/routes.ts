@@ -104,7 +104,7 @@ function alertFilterOf({ rule: { name, topic = "#", by, hasSparkplug } }: TableR
 const timeText = (ms = 0) => ms > 0 ? new Date(ms).toISOString() : null;
 
 function statusOf(watched: TableRule, readers: readonly TopicReader[]): RuleStatus {
-  const { rows, watch: { name, devices, active, muted } } = watched;
+  const { rows, watch: { name, devices, announcer: { active, muted } } } = watched;
   const last = devices.values().reduce((most, { receivedAt = 0 }) => Math.max(most, receivedAt), 0);
   const listed = rows === "read" ? lastHeard(watched.rule, watched.watch) : undefined;
   return {

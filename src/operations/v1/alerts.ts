@@ -35,7 +35,7 @@ export function alertsFor(alerts: Alerts | undefined, caller: Caller | undefined
 /** Returns the first of `seen` for each rule. The counts include the alerts without a message. */
 export function alertsByRule({ watches }: Alerts, seen: readonly FiringAlert[]) {
   return Array.from(Map.groupBy(seen, ({ rule }) => rule), ([rule, [first]]) => {
-    const { active, muted } = watches.find(({ name }) => name === rule)!;
+    const { active, muted } = watches.find(({ name }) => name === rule)!.announcer;
     // The alert that counts others can outlast all of them.
     return active > 0
       ? { rule, firing: active, muted, first }
@@ -82,7 +82,7 @@ export async function muteAlerts(
       `only a name without scopes, or with the scope ${EVERYTHING}, may mute the broker's own alerts`,
     );
   }
-  const outcome = isSeen ? watch.mute(which, duration.ms) : undefined;
+  const outcome = isSeen ? watch.announcer.mute(which, duration.ms) : undefined;
   if (outcome === undefined) throw new HttpError(404, "no such alert is firing");
   if (!await alerts!.journal.statesStored()) {
     throw new HttpError(
