@@ -54,8 +54,10 @@ for (const index of ["", "[device, ts]"]) {
       // Only the index finds an old row that the broker has not seen arrive.
       [`${hours}&to=${end}&device=d0`, index !== "", 0.1],
     ] as const;
+    // A query starts a thread, and a slow read another. Without a bundle, each reads megabytes of source.
+    const ofThreads = Deno.env.has("SAGUIN_BIN") ? 0 : 9_000_000;
     for (const [query, expected, share] of queries) {
-      const before = read();
+      const before = read() + ofThreads;
       assert.equal(await isNoted(plant, query), expected, query);
       assert(read() - before < share * Number(bytes), `${read() - before} of ${bytes}: ${query}`);
     }
