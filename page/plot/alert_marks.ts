@@ -33,6 +33,7 @@ interface Limit {
 /** An alert that still fires ends at `Infinity`. */
 interface FiredSpan extends TimeSpan {
   readonly colour: number;
+  readonly rule: string;
 }
 
 export function withLimits(curve: Curve, limits: readonly number[]): Curve {
@@ -99,7 +100,7 @@ function limitsOf({ data, trace: { description } }: DrawnLine, rule: Watcher): L
 }
 
 /** A muted alert counts by its readings. The history has the earlier times in which they fired it. */
-function alertsOf(rule: string): readonly (Alert & { readonly until?: string })[] {
+function alertsOf(rule: string): readonly (Alert & Partial<EndedAlert>)[] {
   const read = <T>(route: string) =>
     feed<T>(`plot ${route}`, route, { everyMs: ALERTS_EVERY_MS }).body;
   const ended = read<{ rows: EndedAlert[] }>(
@@ -119,9 +120,14 @@ function spansOf(line: DrawnLine, rule: Watcher, curve: Curve): FiredSpan[] {
   return alertsOf(rule.name).filter(({ table, value_column, topic, by }) =>
     table === line.source.table && value_column === rule.column && topic !== "" &&
     (device === undefined || by === device) && matches(filter, describedTopic(topic))
-  ).map(({ since, until }) => (
-    { from: Date.parse(since), to: until ? Date.parse(until) : Infinity, colour: line.colour }
-  )).filter(({ from, to }) => from <= curve.to && to >= curve.from && from <= to);
+  ).map((alert) => {
+    const isDated = alert.dated_since !== undefined && line.source.time === undefined;
+    const [since, until] = isDated
+      ? [alert.dated_since!, alert.dated_until]
+      : [alert.since, alert.until];
+    const [from, to] = [Date.parse(since), until ? Date.parse(until) : Infinity];
+    return { from, to, colour: line.colour, rule: rule.title ?? rule.name };
+  }).filter(({ from, to }) => from <= curve.to && to >= curve.from && from <= to);
 }
 
 function isNear({ value }: Limit, { extent }: Curve): boolean {
@@ -133,6 +139,7 @@ function isNear({ value }: Limit, { extent }: Curve): boolean {
 function keyOf(limits: readonly Limit[], spans: readonly FiredSpan[], curve: Curve): Content {
   const entry = (swatch: string, text: string) =>
     h("span", { title: text }, h("span.swatch", { class: swatch }), h("bdi", null, text));
+  const fired = spans.length === 1 ? "an alert" : `${exact(spans.length)} alerts`;
   return limits.length + spans.length > 0 && h(
     "div.alert-key",
     { key: "alerts" },
@@ -144,7 +151,7 @@ function keyOf(limits: readonly Limit[], spans: readonly FiredSpan[], curve: Cur
     limits.length > MOST_IN_KEY &&
       h("span", null, `${exact(limits.length - MOST_IN_KEY)} more limits`),
     spans.length > 0 &&
-      entry("fired", spans.length === 1 ? "an alert fired" : `${exact(spans.length)} alerts fired`),
+      entry("fired", `${fired} fired: ${[...new Set(spans.map(({ rule }) => rule))].join(", ")}`),
   );
 }
 

@@ -41,12 +41,15 @@ export function fieldOf(table: TableRow | undefined, column: string): string {
   return table?.columns.find(({ name }) => name === column)?.path?.join(".") ?? column;
 }
 
-/** Returns the rules on the source's value, and those on the silence of its devices. */
+/** Returns the rules on the source's value, and those on the silence or the death of its devices. */
 export function watchersOf({ table, topic = "#", field, is }: PlotSource): Watcher[] {
   const known = table === undefined ? undefined : plottedTable(table).table;
-  // A single value is stored in two columns.
+  // A level of the topic, such as Sparkplug's DDEATH, is about all values. A single one has two columns.
+  const isOnValue = ({ column = field }: Watcher) =>
+    known!.columns.some(({ name, level }) => level && name === column) ||
+    fieldOf(known, column) === fieldOf(known, field);
   return (known?.rules ?? []).filter((rule) =>
-    fieldOf(known, rule.column ?? field) === fieldOf(known, field) &&
+    isOnValue(rule) &&
     (rule.topic === undefined || intersects(describedTopic(rule.topic), describedTopic(topic))) &&
     (is === undefined || rule.devices?.includes(is) !== false)
   );

@@ -77,6 +77,7 @@ export function ruleButtons({ rule, firing, muted = 0, first }: FiringRule): Con
       question: `Mute all ${some(firing, "alert")} of ${name}?`,
       consequence:
         `${SILENCE} Then each resolved alert gets its message, and one counts those that still fire. ` +
+        (first.topic === "" ? "Those that were only counted so far get a message each. " : "") +
         "The page keeps showing them, and an alert that begins later is not muted." +
         (muted > 0 ? " This replaces their present mutes." : ""),
     }),

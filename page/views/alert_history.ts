@@ -11,6 +11,9 @@ import { foldedLine, linkedLine } from "./lines.ts";
 export interface EndedAlert extends Alert {
   readonly until: string;
   readonly ended: "resolved" | "dismissed" | "removed";
+  /** The times of its readings, if they came late. */
+  readonly dated_since?: string;
+  readonly dated_until?: string;
 }
 
 const keyOf = ({ rule, topic, by, since, until }: EndedAlert) =>
@@ -20,7 +23,8 @@ function historyLine(alert: EndedAlert): Content {
   const [since, until] = [alert.since, alert.until].map(Date.parse);
   const now = state.me.now_ms;
   // The clock may have been set back while the alert fired.
-  const [from, to] = [Math.min(since, until), Math.max(since, until)];
+  const dated = [alert.dated_since, alert.dated_until].flatMap((at) => at ? Date.parse(at) : []);
+  const [from, to] = dated.length > 0 ? dated : [Math.min(since, until), Math.max(since, until)];
   const margin = Math.max(HOUR_MS, to - from);
   const range = {
     from: String(Math.max(0, from - margin)),
@@ -29,10 +33,14 @@ function historyLine(alert: EndedAlert): Content {
   return linkedLine(keyOf(alert), alertLink(alert, range), {
     badge: badge(alert.ended, alert.ended === "resolved" && "good"),
     text: alert.text,
-    details: [[
-      `began ${dayAndTime(since, now)} · ${alert.ended} ${dayAndTime(until, now)}`,
-      until >= since && ` · lasted ${duration((until - since) / 1_000)}`,
-    ]],
+    details: [
+      [
+        `began ${dayAndTime(since, now)} · ${alert.ended} ${dayAndTime(until, now)}`,
+        until >= since && ` · lasted ${duration((until - since) / 1_000)}`,
+      ],
+      dated.length > 0 &&
+      `Its readings are dated ${dayAndTime(from, now)} to ${dayAndTime(to, now)}.`,
+    ],
   });
 }
 

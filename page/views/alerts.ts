@@ -7,6 +7,7 @@ import { statusFeed } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
 import { dismissButton, muteButtons, ruleButtons, ruleNameOf } from "./alert_buttons.ts";
+import { mayOpenTables } from "./entries.ts";
 import { foldedLine, linkedLine } from "./lines.ts";
 import { problemOfAlert, remedyLink } from "./remedies.ts";
 
@@ -33,6 +34,8 @@ export interface FiringRule {
   readonly rule: string;
   readonly firing: number;
   readonly muted?: number;
+  /** True if its mutes end at different times. */
+  readonly mutes_differ?: boolean;
   /** The alert that counts others if there is one, and else the newest. */
   readonly first: Alert;
   /** The alerts to list, if they are known already. */
@@ -49,14 +52,16 @@ export function alertsFeed(rule?: string) {
 
 export function byRule(alerts: readonly Alert[]): FiringRule[] {
   return Array.from(Map.groupBy(alerts, ({ rule }) => rule), ([rule, listed]) => {
-    const muted = listed.filter(({ muted_until }) => muted_until).length;
-    return { rule, firing: listed.length, muted, first: listed[0], listed };
+    const ends = listed.flatMap(({ muted_until }) => muted_until ?? []);
+    const mutes = { muted: ends.length, mutes_differ: new Set(ends).size > 1 };
+    return { rule, firing: listed.length, ...mutes, first: listed[0], listed };
   });
 }
 
-export function alertLink(alert: Alert, range: PlotRange): string {
+export function alertLink(alert: Alert, range: PlotRange): string | undefined {
   const { table, topic, by, value_column, by_column } = alert;
   if (table === undefined) return topic === "" ? "#alerts" : remedyLink(problemOfAlert(topic));
+  if (!mayOpenTables()) return undefined;
   const device = { topic: topic || undefined, by: by_column, is: by };
   return withQuery("#tables", { table, ...device, field: value_column, ...range });
 }
@@ -106,7 +111,11 @@ function ruleLine(each: FiringRule): Content {
     details: [[
       newest,
       muted > 0 &&
-      ` · ${muted < firing ? `${exact(muted)} muted` : `all ${mutedUntil(first) ?? "muted"}`}`,
+      ` · ${
+        muted < firing
+          ? `${exact(muted)} muted`
+          : `all ${!each.mutes_differ && mutedUntil(first) || "muted"}`
+      }`,
     ]],
     // The overview lists only a part of the broker's own alerts here.
     buttons: first.table === undefined && each.listed ? [] : ruleButtons(each),

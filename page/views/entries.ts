@@ -1,6 +1,6 @@
 // The parts of the lists of tables and rules, whose entries can be changed and removed.
 import { type Content, h } from "../dom.ts";
-import { withQuery } from "../state.ts";
+import { state, withQuery } from "../state.ts";
 import { section } from "../table.ts";
 
 export function entryButton(
@@ -19,8 +19,11 @@ export function entryLine(key: string, text: Content, ...buttons: Content[]): Co
   return h("div.entry", { key }, h("div", null, text), h("div.buttons", null, buttons));
 }
 
+/** The view needs the list of tables, which the scope of a single table does not allow. */
+export const mayOpenTables = () => !state.me.lacks.includes("/v1/operations/ingest");
+
 export function tableLink(table: string): Content {
-  return h("a", { href: withQuery("#tables", { table }) }, table);
+  return mayOpenTables() ? h("a", { href: withQuery("#tables", { table }) }, table) : table;
 }
 
 export function itemList(id: string, title: string, items: Content[], empty: string): Content {

@@ -181,7 +181,8 @@ paths:
       summary: Get a page of the alerts that have ended, the newest end first.
       description: >-
         It keeps to the operator's scopes as the firing alerts do. A row has their rule, title, topic, by, table, value_column,
-        by_column, text and since. It also has until, and ended, which is resolved, dismissed or removed.
+        by_column, text and since. It also has until, and ended, which is resolved, dismissed or removed. If its first reading
+        was over two minutes old, dated_since and dated_until have the times of its readings.
       parameters:
         - {name: rule, in: query, schema: {type: string}}
         - {name: table, in: query, schema: {type: string}}
@@ -318,6 +319,7 @@ paths:
                         rule: {type: string}
                         firing: {type: number}
                         muted: {type: number}
+                        mutes_differ: {type: boolean, description: True if its mutes end at different times.}
                         first: {type: object}
                   counters: {type: object}
                   gauges: {type: object}

@@ -192,11 +192,14 @@ export class Alerts {
       this.#own?.close("alerts.broker was switched off");
       this.#own = undefined;
     } else {
-      const sentence = ({ topic, value }: WatchedDevice, firing: boolean) => {
-        const { brokerId } = this.#deps;
-        const outcome = !firing && this.core.deletions.outcomeOf(topic);
-        return outcome ? `${brokerId} ${outcome}` : ownSentence(brokerId, `${value}`, firing);
+      const { brokerId } = this.#deps;
+      const outcomeOf = ({ topic }: WatchedDevice) => {
+        const outcome = this.core.deletions.outcomeOf(topic);
+        return outcome && `${brokerId} ${outcome}`;
       };
+      const sentence = (device: WatchedDevice, firing: boolean) =>
+        !firing && (device.outcome ?? outcomeOf(device)) ||
+        ownSentence(brokerId, `${device.value}`, firing);
       const { repeatIntervalMs, outageGraceMs } = alerts;
       const terms = {
         subjects: [""],
@@ -204,6 +207,7 @@ export class Alerts {
         repeatIntervalMs,
         outageGraceMs,
         sentence,
+        outcomeOf,
         unnamedText: (device: WatchedDevice) => this.#unnamedText(device),
       };
       this.#own ??= new RuleWatch(BROKER_RULE, terms, this.#deps);

@@ -103,6 +103,8 @@ export class Announcer {
 
   /** Call it whenever `active` has changed. */
   follow(device: WatchedDevice): void {
+    const { outcomeOf } = this.watch.terms;
+    if (outcomeOf) device.outcome = device.active ? undefined : outcomeOf(device);
     if (!device.active) {
       this.#outage.leave(device);
       this.#record(device, "resolved");
@@ -185,7 +187,8 @@ export class Announcer {
   }
 
   #endMutes(): void {
-    const over = this.#mutes.over();
+    // The last one may speak for all, so it should not be one that is well again.
+    const over = this.#mutes.over().sort((a, b) => Number(a.holds) - Number(b.holds));
     if (over.length === 0 || !this.deps.journal.hasRoom) return;
     const others = this.others;
     const now = this.deps.time.running();
@@ -211,7 +214,7 @@ export class Announcer {
       this.#tellOfOthers(true);
       if (others.announced !== undefined) return;
     }
-    // The last one speaks for all, so that a kill between two transactions does not repeat the count.
+    // It is the last one, so that a kill between two transactions does not repeat the count.
     if (together.length > 0) this.#tellOfEnd(together.at(-1)!, together.length);
   }
 
@@ -235,8 +238,8 @@ export class Announcer {
 
   /** Gives an alert that was announced its entry in the history. The caller must note the device. */
   #record(device: WatchedDevice, ended: EndedAlert["ended"]): void {
-    const { topic, by, firedText: text } = device;
-    if (text === undefined) return;
+    const { topic, by, firedText, outcome } = device;
+    if (firedText === undefined) return;
     device.firedText = undefined;
     const { watch: { name: rule, terms }, deps: { time, history } } = this;
     history?.add(
@@ -246,8 +249,8 @@ export class Announcer {
         topic,
         by,
         ...this.watch.columns,
-        text,
-        unnamed: terms.unnamedText?.(device),
+        text: outcome ? this.#textOf(false, outcome) : firedText,
+        unnamed: outcome ? undefined : terms.unnamedText?.(device),
         // A silence ends when the broker hears the device, whenever a gateway did.
         ...timesOf(device, time, ended === "resolved" && !terms.silentForMs, terms.keepFiringForMs),
         ended,

@@ -46,6 +46,10 @@ interface DeviceState extends DeviceName, DeviceClock {
   inOutage?: boolean;
   /** When the condition began to hold, in Unix milliseconds. */
   since: number;
+  /** The time of the reading with which it began, if that is much earlier, as in a backlog. */
+  datedSince?: number;
+  /** The `outcomeOf` an alert that has ended. A mute may keep its message until after a restart. */
+  outcome?: string;
   /** The message that has announced the alert, until the one that resolves it. */
   announced?: AlertMessage;
   /** While it is set, `announced` stays as it is, and `active` goes on following the readings. */

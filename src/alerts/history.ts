@@ -16,10 +16,17 @@ const STORM_MS = 10_000;
 /** The stored entries take this share of the spare room, and so are gone before a publish is refused. */
 const SHARE_OF_SPARE = 1 / 16;
 
+/** A reading that is older than this would be plotted away from its alert. */
+export const LATE_MS = 120_000;
+
 const OF_ENDED = "ended/";
 
 /** Its times are Unix milliseconds. */
 export type EndedAlert = Readonly<Omit<NoteOf<typeof ENDED_ALERT>, "number">>;
+
+function spanOf(since: number, until: number): Pick<EndedAlert, "since" | "until"> {
+  return { since: Math.round(since), until: Math.round(Math.max(since, until)) };
+}
 
 /**
  * Returns the times of an alert that ends now.
@@ -30,13 +37,17 @@ export function timesOf(
   time: RunningTime,
   isByReading: boolean,
   keepFiringForMs = 0,
-): Pick<EndedAlert, "since" | "until"> {
+): Pick<EndedAlert, "since" | "until" | "dated"> {
   const wall = time.wall();
   const hasClockFallen = device.since > wall;
   const since = hasClockFallen ? wall - (time.running() - device.beganAt) : device.since;
   const origin = isByReading ? device.changedAtOrigin : undefined;
   const until = Math.min(wall, (origin ?? Infinity) + keepFiringForMs);
-  return { since: Math.round(since), until: Math.round(Math.max(since, until)) };
+  const times = spanOf(since, until);
+  const { datedSince = Infinity } = device;
+  // A gateway's time of receipt may have dated it already.
+  if (datedSince > times.since - LATE_MS) return times;
+  return { ...times, dated: spanOf(datedSince, isByReading && device.time || until) };
 }
 
 interface HistoryEntry {

@@ -63,7 +63,7 @@ export class WatchedRow {
   constructor(
     readonly topic: string,
     readonly receivedAt: number,
-    private readonly messageId: string | null,
+    readonly messageId: string | null,
     private readonly document: () => Pick<Document, "doc" | "parsed">,
     private readonly facts: RowFacts = {},
   ) {}

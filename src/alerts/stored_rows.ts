@@ -228,6 +228,16 @@ export async function newestRow(
   return row && storedRow(row.topic, row.receivedAt, row.messageId, row.doc);
 }
 
+/**
+ * Returns false if the rule's table is empty, or has only imported rows.
+ * @throws StorageFailure
+ */
+export async function hasReceivedRows(store: RowReader, rule: AlertRule): Promise<boolean> {
+  const row = await newestRow(store, rule.table);
+  return row !== undefined &&
+    (row.messageId !== IMPORTED_ID || (await storedTopics(store, rule)).size > 0);
+}
+
 /** Of two readings with the same time, the one that was found first is the later row. */
 function keepNewer(found: LastReadings, reading: DeviceReading | undefined): void {
   if (reading === undefined) return;

@@ -10,7 +10,7 @@ import type { UnstoredRow } from "../ingest/copies.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { isWill } from "../broker/will_flag.ts";
 import { ROW_OVERHEAD_BYTES } from "../storage/contract.ts";
-import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
+import { IMPORTED_ID, type IngestStore, type RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import type { Document } from "../storage/tables/document.ts";
 import { isAlert } from "../topics/filter.ts";
@@ -22,7 +22,13 @@ import { expectListed } from "./listed_devices.ts";
 import { deviceKey, type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
-import { type LastReadings, lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
+import {
+  hasReceivedRows,
+  type LastReadings,
+  lastReadings,
+  newestRow,
+  storedDevices,
+} from "./stored_rows.ts";
 import { SuspendedRules } from "./suspended_rules.ts";
 import { MOST_DEVICES, TableRule } from "./table_rule.ts";
 import { UnstoredReadings, watchedRowOf } from "./unstored_readings.ts";
@@ -175,11 +181,11 @@ export class TableRules {
       if (topic) {
         const row = await newestRow(store, table, topic);
         const isAwaited = row
-          ? row.topic === topic && row.saysNoValue(rule)
+          ? row.topic === topic && (row.saysNoValue(rule) || row.messageId === IMPORTED_ID)
           : await this.isKnown(topic);
         if (!isAwaited) watched.awaitedTopic = undefined;
       }
-      if (!await newestRow(store, table)) continue;
+      if (!await hasReceivedRows(store, rule)) continue;
       watched.hasRows = true;
       if (!isNew || watched.awaitedTopic) continue;
       this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {

@@ -1,3 +1,4 @@
+import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { Announcer } from "./announcer.ts";
 import { columnsOfSubject, type ReadingValue } from "./conditions.ts";
 import {
@@ -8,6 +9,7 @@ import {
   stateOf,
   type WatchedDevice,
 } from "./device.ts";
+import { LATE_MS } from "./history.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import type { WatchDependencies, WatchTerms } from "./watch_terms.ts";
@@ -174,12 +176,20 @@ export class RuleWatch {
     at = this.deps.time.running(),
   ): void {
     if (holds !== device.holds) device.changedAt = at;
+    if (holds && !device.holds && !device.active) this.#dateStart(device);
     device.changedAtOrigin = origin;
     device.holds = holds;
     if (!holds && !device.active) this.announcer.leaveOutage(device);
     const wasActive = device.active;
     this.#advance(device, at);
     if (device.active === wasActive) this.note(device);
+  }
+
+  #dateStart(device: WatchedDevice): void {
+    const isLate = this.terms.silentForMs === undefined && device.time >= FIRST_VALID_TIME &&
+      device.time < this.deps.time.wall() - LATE_MS;
+    if (isLate) device.datedSince = device.time;
+    else device.datedSince &&= undefined;
   }
 
   /** Keeps a device's period from running out, or lets it again. */

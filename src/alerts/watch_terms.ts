@@ -28,6 +28,8 @@ export interface WatchTerms {
   readonly notesAll?: boolean;
   /** @param isBrief true if the condition has not held for `forMs` */
   sentence(device: WatchedDevice, firing: boolean, isBrief?: boolean): string;
+  /** Returns the sentence for an alert that ends now, if it ends badly. It names no topic. */
+  outcomeOf?(device: WatchedDevice): string | undefined;
   /** Returns the alert's text for those who may see no topics and client ids, if that differs. */
   unnamedText?(device: WatchedDevice): string | undefined;
 }

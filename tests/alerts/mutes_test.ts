@@ -201,3 +201,22 @@ Deno.test("the message at the end of a mute claims no period that has not passed
     "Alert warm: temp of radio/a is -2. The mute has ended. This alert ends once all has been well for 5m.",
   ]);
 });
+
+Deno.test("K31 the message that counts is about a device whose condition holds", async () => {
+  await using site = await MuteSite.open({
+    alerts: rules("open: {table: doors, value: open, equals: true, keep_firing_for: 2h}"),
+  });
+  await site.rulesHaveRead();
+  await site.publish(door("a", true), door("b", true));
+  await site.news();
+  const differ = async () => (await site.answer("overview/status")).alerts_by_rule[0].mutes_differ;
+  await site.mute({ rule: "open", topic: "doors/a", for: "7d" });
+  await site.mute({ rule: "open", topic: "doors/b", for: "1h" });
+  assert.equal(await differ(), true);
+  await site.mute({ rule: "open", for: "1h" });
+  assert.equal(await differ(), undefined);
+  await site.publish(door("b", false));
+  assert.deepEqual(await site.texts(HOUR), [
+    "Alert open: open of doors/a is true. The mute has ended, and 2 alerts still fire.",
+  ]);
+});

@@ -29,13 +29,16 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
   await using site = new InProcessServer({
     editsFile: "edits.yaml",
     ingest: "routes: [{filter: home/+, table: home, columns: " +
-      "{leak: INTEGER, temp: REAL, energy: REAL}}]",
+      "{leak: INTEGER, temp: REAL, energy: REAL}}, " +
+      "{filter: log/+/+, table: log, levels: {kind: 3}, columns: {ts: TIMESTAMP, t: REAL}}]",
     more: "values: [{topic: home/hall, field: temp, scale: 0.1, unit: °C}]",
     alerts: `rules:
   leak: {table: home, value: leak, equals: 1, title: "${TITLE}"}
   warm: {table: home, topic: home/freezer, value: temp, above: -12, title: The freezer is warm}
   fire: {table: home, value: temp, above: 900}
-  used: {table: home, value: energy, above: 20}`,
+  used: {table: home, value: energy, above: 20}
+  hot: {table: log, value: t, above: 30}
+  fault: {table: log, value: kind, equals: fault}`,
   });
   const guest = `guest:${cheapHash("secret")}:/v1/operations/ingest/home\n`;
   Deno.writeTextFileSync(`${site.place.directory}/operators`, guest, { append: true });
@@ -93,7 +96,7 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     await browser.until(".alert-key", "above -12.*an alert fired");
     await browser.click("#plot button:text-is('Pin')");
     await browser.go(`${url}#tables?table=home&field=leak`);
-    await browser.until("[data-kind=state] .alert-key", "^an alert fired$");
+    await browser.until("[data-kind=state] .alert-key", "^an alert fired: Water on the floor");
     await browser.click("#plot button:text-is('Pin')");
     await browser.go(`${url}#overview`);
     await browser.until("main", "(an alert fired[^]*){2}");
@@ -102,10 +105,27 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     await shot("pins");
   });
 
+  await t.step("the entry of a backlog leads to its readings", async () => {
+    const row = (hoursAgo, t) => ["log/a/data", { ts: site.now - hoursAgo * HOUR, t }];
+    await browser.scheme("light");
+    await site.publish(row(9, 20), row(8, 40), row(6, 21), row(1, 22));
+    await browser.go(`${url}#alerts`);
+    await browser.click("#alert-history-list a:has-text('Its readings are dated')");
+    await browser.until("#plot", "max 40.*values 3[^]*an alert fired: hot");
+    assert.deepEqual(await browser.evaluate(RED_PIXELS), { limit: true, tint: true });
+  });
+
+  await t.step("a rule on a level of the topic marks any value of it", async () => {
+    await site.publish(["log/a/fault", { ts: site.now, t: 1 }]);
+    await browser.go(`${url}#tables?table=log&topic=log/a/fault&field=t`);
+    await browser.until(".alert-key", "an alert fired: fault");
+    await site.act("dismiss-device", { topic: "log/a/fault" });
+  });
+
   await t.step("the bars of a counter have no line for a limit on its reading", async () => {
     await site.publish(["home/meter", { energy: 21 }]);
     await browser.go(`${url}#tables?table=home&field=energy&kind=counter`);
-    await browser.until("#plot [data-kind=counter] .alert-key", "^an alert fired$");
+    await browser.until("#plot [data-kind=counter] .alert-key", "^an alert fired: used$");
     await site.publish(["home/meter", { energy: 0 }]);
   });
 
@@ -157,6 +177,7 @@ Deno.test("the owner sees what happened last night, and mutes what fires", async
     await open("#alerts", { user: "guest" });
     await browser.until("main", "4 alerts are firing[^]*freezer is warm[^]*RulesWater on");
     await shot("guest");
+    assert.deepEqual(await browser.texts("main a[href^='#tables']"), []);
     await browser.click("button.closed:text-is('Mute all')");
     await browser.until("dialog", "needs the scope /v1/actions/mute-alert");
   });

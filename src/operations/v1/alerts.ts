@@ -32,13 +32,18 @@ export function alertsFor(alerts: Alerts | undefined, caller: Caller | undefined
     .sort((a, b) => rank(a) - rank(b) || (a.since < b.since ? 1 : a.since > b.since ? -1 : 0));
 }
 
+function mutesDiffer(alerts: readonly FiringAlert[]): boolean {
+  return new Set(alerts.flatMap(({ muted_until }) => muted_until ?? [])).size > 1;
+}
+
 /** Returns the first of `seen` for each rule. The counts include the alerts without a message. */
 export function alertsByRule({ watches }: Alerts, seen: readonly FiringAlert[]) {
-  return Array.from(Map.groupBy(seen, ({ rule }) => rule), ([rule, [first]]) => {
+  return Array.from(Map.groupBy(seen, ({ rule }) => rule), ([rule, listed]) => {
+    const [first] = listed;
     const { active, muted } = watches.find(({ name }) => name === rule)!.announcer;
     // The alert that counts others can outlast all of them.
     return active > 0
-      ? { rule, firing: active, muted, first }
+      ? { rule, firing: active, muted, mutes_differ: mutesDiffer(listed) || undefined, first }
       : { rule, firing: 1, muted: first.muted_until ? 1 : 0, first };
   });
 }
@@ -53,11 +58,13 @@ export function listHistory(
   const wanted = (["rule", "table", "topic"] as const).filter((key) => query.has(key));
   const rows = (alerts?.history.all ?? []).values()
     .filter((alert) => sees(caller, alert) && wanted.every((key) => alert[key] === query.get(key)))
-    .map(({ unnamed, ...alert }) => ({
+    .map(({ unnamed, dated, ...alert }) => ({
       ...alert,
       text: namesClients ? alert.text : unnamed ?? alert.text,
       since: new Date(alert.since).toISOString(),
       until: new Date(alert.until).toISOString(),
+      dated_since: dated && new Date(dated.since).toISOString(),
+      dated_until: dated && new Date(dated.until).toISOString(),
     }));
   return list(query, HISTORY, clock, () => rows);
 }

@@ -243,6 +243,8 @@ export const ALERT_DEVICE = noteKind({
     birthId: text,
     returnsTo: reading,
     changedAtOrigin: figure,
+    datedSince: figure,
+    outcome: text,
     announced: ALERT_MESSAGE,
     aliases: listOf(text),
     periods: fields({}, {
@@ -258,7 +260,10 @@ export const ALERT_DEVICE = noteKind({
   effect: "the device's alert begins anew",
 });
 
-/** An entry of the history. `unnamed` is the text of the broker's own alert without topics and client ids. */
+/**
+ * An entry of the history. `unnamed` is the text of the broker's own alert without topics and client ids.
+ * `dated` has the times of its readings, if they came late.
+ */
 export const ENDED_ALERT = noteKind({
   store: ALERT_NOTES,
   topics: /^ended\//,
@@ -277,6 +282,7 @@ export const ENDED_ALERT = noteKind({
     value_column: text,
     by_column: text,
     unnamed: text,
+    dated: fields({ since: integer, until: integer }),
   }),
   effect: "the history lacks one alert",
 });

@@ -53,6 +53,39 @@ Deno.test("the end of the alert says if the data is deleted, and why", async () 
   }
 });
 
+Deno.test("the history says so too, and so does the end of a mute after a restart", async () => {
+  await using site = await siteWith(1);
+  await site.reload(keeping("30m"));
+  await site.time.pass(5 * SECOND);
+  await site.run(MINUTE);
+  await textOf(site, "delayed_deletion", "firing");
+  await site.act("mute-alert", { rule: "broker", for: "1h" });
+  await site.act("delete-now", { subject: "channel:log" });
+  const ended = async () => (await site.answer("alerts/history")).rows;
+  await until("the entry", async () => {
+    await site.time.pass(SECOND);
+    return (await ended()).length > 0;
+  });
+  await site.restart();
+  await site.run(60 * MINUTE);
+  const text = await textOf(site, "delayed_deletion", "resolved");
+  assert.match(text, /is deleting the records .* an operator/);
+  assert.deepEqual((await ended()).map(({ text }) => text), [text]);
+});
+
+Deno.test("a rule whose table has only imported rows is not blamed", async () => {
+  await using site = await withOldImports(["climate"], false);
+  const rule = "table: climate, above: 30, value: temp";
+  const alerts = `rules: {all: {${rule}}, hall: {${rule}, topic: climate/hall}}`;
+  await site.reload({ alerts });
+  await site.rulesHaveRead();
+  assert.deepEqual(await site.problems("rule_unmatched"), []);
+  await site.publish(["climate/attic", { hum: 1 }]);
+  await site.restart();
+  await site.rulesHaveRead();
+  assert.match(`${await site.problems("rule_unmatched")}`, /^[^,]* rule all matches[^,]*,[^,]*$/);
+});
+
 for (const how of ["reload", "restartWith"]) {
   Deno.test(`a slip on nearly full storage raises an alert, though nothing waits (${how})`, async () => {
     await using site = await siteWith(10);
