@@ -4,6 +4,7 @@ import { shownNumber } from "../../src/topics/descriptions.ts";
 import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
 import { type Content, h } from "../dom.ts";
 import { decimalsOf, exact, fullTime, inLegend } from "../figures.ts";
+import { converts } from "./described.ts";
 import { outlierNote } from "./outlier_note.ts";
 import { extentOf, FEWEST_POINTS, scaleOf } from "./outliers.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
@@ -138,6 +139,11 @@ export function linesPicture(
   };
   const all = lines.flatMap(({ trace }) => trace.points);
   const decimals = decimalsOf(all.flatMap(({ min, max, last }) => [min, max, last]));
+  // Readings of 0 and 2 kW have no decimals, and their mean needs some.
+  const isScaled = traces.some(({ description }) => converts(description));
+  const decimalsOfMean = (mean: number | null | undefined) =>
+    isScaled && mean ? Math.max(decimals, decimalsOf([Number(mean.toPrecision(3))])) : decimals;
+  const mean = legendMean(traces);
   const counts = traces.flatMap(({ points, totals }): readonly { count: number }[] =>
     totals?.avg === undefined ? points : [totals]
   );
@@ -150,7 +156,7 @@ export function linesPicture(
       ...hasOneUnit
         ? [
           ["min", inLegend(min)],
-          [MEAN_LABELS[meanOf(traces)], inLegend(legendMean(traces), decimals)],
+          [MEAN_LABELS[meanOf(traces)], inLegend(mean, decimalsOfMean(mean))],
           ["max", inLegend(max)],
         ] as const
         : [],
@@ -164,7 +170,8 @@ export function linesPicture(
       if (at === undefined) return format(trace.points.at(-1)?.last, decimals);
       const values = drawn[colour]!;
       const isInGap = values[times.findIndex((time) => time >= at)] === null;
-      return format(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
+      const value = isInGap ? null : values[nearest(times, values, at) ?? -1];
+      return format(value, decimalsOfMean(value));
     },
     below: [
       hasOneUnit && gapNote(traces),

@@ -1,5 +1,6 @@
 // Weights a measurement by time. A reading holds until the next, unless its device seems dead.
 import { weighted } from "../../src/storage/tables/held.ts";
+import { extentOf } from "./outliers.ts";
 import { firstOf, holdsIn, lastOf } from "./pauses.ts";
 import type { TimeSpan } from "./picture.ts";
 import type { Trace, TracePoint } from "./traces.ts";
@@ -52,12 +53,12 @@ export function withMeanOverTime(
   const holds = holdsIn(pauses, points).map((hold, i) => {
     const { value, next } = pauses[i];
     const end = Math.min(next ? firstOf(next) : Infinity, span.to);
-    const gapMs = hold.isWrongClock ? 0 : Math.max(0, end - hold.to);
+    const gapMs = hold.isWrongClock ? 0 : Math.max(0, end - Math.max(hold.to, span.from));
     // The line needs the width of a bucket to reach the next point.
     const levelTo = Math.min(hold.to, (next?.at ?? Infinity) - Math.max(1, bucketMs));
     // A sample that is about alone in its bucket says nothing of the next bucket.
     const isSpot = 2 * (hold.sampleMs ?? 0) >= bucketMs;
-    return { value, to: hold.to, gapMs, isSpot, levelTo: hold.isLevel ? levelTo : -Infinity };
+    return { value, to: hold.to, gapMs, isSpot, levelTo, isLevel: hold.isLevel };
   });
   const earlier = before && holds.shift();
   // A lone reading before a gap has no time, and the earlier value must not be the whole mean.
@@ -67,7 +68,7 @@ export function withMeanOverTime(
   if (opening) whole.add(opening.value, span.from, opening.to);
   const shown = points.map((point, i): TracePoint => {
     const { at, start = at, value, last, count } = point;
-    const [held, { to, levelTo }] = [holds[i - 1] ?? opening, holds[i]];
+    const [held, { to, levelTo, isLevel }] = [holds[i - 1] ?? opening, holds[i]];
     const own = new Mean();
     if (held && !held.isSpot) {
       own.add(held.value, Math.max(start, i === 0 ? span.from : start), held.to);
@@ -77,16 +78,19 @@ export function withMeanOverTime(
       mean.add(last, lastOf(point), end);
     }
     const isMixed = own.ms > 0 && (count > 1 || bucketMs >= LONG_BUCKET_MS);
-    const heldUntil = levelTo > at + bucketMs / 2 ? levelTo : undefined;
+    const heldUntil = isLevel && levelTo > at + bucketMs / 2 ? levelTo : undefined;
     return { ...point, value: isMixed ? own.value : value, heldUntil };
   });
   const count = points.reduce((sum, { count }) => sum + count, 0);
   const avg = whole.ms > 0 ? whole.value : points.at(-1)?.value;
-  const gapMs = holds.reduce((sum, { gapMs }) => sum + gapMs, 0);
+  const gapMs = holds.reduce((sum, { gapMs }) => sum + gapMs, earlier?.gapMs ?? 0);
+  // The plot must show what takes the mean beyond all of its readings.
+  const { min, max } = extentOf(points);
+  const isShown = opening?.isLevel || whole.value < min || whole.value > max;
   return {
     ...trace,
     points: shown,
-    opening: opening && opening.levelTo > span.from
+    opening: opening && isShown && opening.levelTo > span.from
       ? { raw: opening.value, from: span.from, to: opening.levelTo }
       : undefined,
     totals: { count, avg, ms: Math.max(1, whole.ms), gapMs, isEstimate },

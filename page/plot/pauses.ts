@@ -1,4 +1,6 @@
 // Judges the pauses between a measurement's readings: its value holds in some, and others are gaps.
+import { LONGEST_HOLD_MS } from "../../src/storage/tables/held.ts";
+import { FEWEST_POINTS, scaleOf } from "./outliers.ts";
 import type { TracePoint } from "./traces.ts";
 
 const HOUR_MS = 3_600_000;
@@ -16,6 +18,10 @@ const USUAL_SHARE = 0.9;
 const REST_SHARE = 0.02;
 /** A thermometer passes near zero too, so a device that has never come back from there must be nearer. */
 const OFF_SHARE = 0.01;
+/** A base load is more than this share of the peak, and a standby usually less. */
+const FLICKER_SHARE = 0.002;
+/** A device that has come back from more silences at rest is silent by habit. */
+const MOST_OUTAGES = 2;
 /** The lowest value may be a standby if it is no more than this share of the peak. */
 const STANDBY_SHARE = 0.25;
 /** A heater may run for so long without a report. */
@@ -26,8 +32,8 @@ const SAMPLED_SPREAD = 2.5;
 /** A radio sensor repeats each reading within this time. */
 const LONGEST_REPEAT_MS = 2_000;
 
-/** A longer pause comes from a wrong clock. It is no gap, and no value holds in it. */
-const LONGEST_PAUSE_MS = 400 * 24 * HOUR_MS;
+/** A thermostat's schedule has no more different values. */
+const MOST_SETTINGS = 4;
 
 /** The time from a reading of `value` to the next point, or to the end of the plot. */
 export interface Pause {
@@ -65,6 +71,25 @@ function rhythmOf(points: readonly TracePoint[]): { usualMs: number; isEven: boo
   return { usualMs, isEven: quantile(apart, 0.75) <= SAMPLED_SPREAD * quantile(apart, 0.25) };
 }
 
+/** Returns true if a few values take turns. A sampled sensor would send one of them twice in a row. */
+function isSchedule(points: readonly TracePoint[]): boolean {
+  const { size } = new Set(points.map(({ last }) => last));
+  return size <= Math.min(MOST_SETTINGS, points.length / 2) &&
+    points.every(({ min, max }, i) => min === max && min !== points[i - 1]?.last);
+}
+
+/** Returns for how long a device has kept to its usual pause, with values of no more than `size`. */
+function sampledMs(points: readonly TracePoint[], usualMs: number, size: number): number {
+  const isSmall = ({ value, last }: TracePoint) =>
+    Math.max(Math.abs(value), Math.abs(last)) <= size;
+  return points.reduce((sum, point, i) => {
+    if (!isSmall(point)) return sum;
+    const pauseMs = i > 0 && isSmall(points[i - 1]) ? firstOf(point) - lastOf(points[i - 1]) : 0;
+    const withinMs = Math.min(lastOf(point) - firstOf(point), (point.count - 1) * usualMs);
+    return sum + withinMs + (pauseMs <= USUAL_PAUSES * usualMs ? pauseMs : 0);
+  }, 0);
+}
+
 /** Returns how the value holds in each of a device's pauses. */
 export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[]): Hold[] {
   const { usualMs, isEven } = rhythmOf(points);
@@ -75,33 +100,49 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   );
 
   // A device rests near zero, and at a low standby from which it has been seen to come back.
-  const peak = points.reduce((most, { min, max }) => Math.max(most, -min, max), 0);
+  const opening = Math.abs(pauses.at(0)?.value ?? 0);
+  const peak = points.reduce((most, { min, max }) => Math.max(most, -min, max), opening);
+  const { extent } = scaleOf([{ points }]);
+  const peakInScale = Math.max(-extent.min, extent.max, opening);
   const lowest = points.reduce((least, { min }) => Math.min(least, min), Infinity);
   const isNear = (value: number, level: number) => Math.abs(value - level) <= REST_SHARE * peak;
   const hasStandby = Math.abs(lowest) <= STANDBY_SHARE * peak &&
     ended.some(({ value }) => isNear(value, lowest));
   const hasRested = ended.some(({ value }) => isNear(value, 0));
   const rests = (value: number) =>
-    Math.abs(value) <= (hasRested ? REST_SHARE : OFF_SHARE) * peak ||
+    Math.abs(value) <= (hasRested ? REST_SHARE * peak : OFF_SHARE * peakInScale) ||
     hasStandby && isNear(value, lowest);
+  // A meter that goes on reporting at its base load does not fall silent because of that load. A plug may
+  // report a flickering standby for a while, though.
+  const maySample = isEven && ended.filter(({ value }) => rests(value)).length <= MOST_OUTAGES;
+  const oftenMs = Math.max(HOUR_MS, sampledMs(points, usualMs, Infinity) / 3);
+  const isSampled = (size: number) =>
+    maySample && (size === 0 || size > FLICKER_SHARE * peakInScale) &&
+    sampledMs(points, usualMs, 1.5 * size) > oftenMs;
 
-  // One silence that ends at rest may be a power cut. Several are the way in which the device runs.
+  // One silence that ends at rest may be a power cut. Several are the way in which the device runs,
+  // and so is that of a device with hardly any readings.
   const runs = new Set(
     ended.filter(({ value, from, to, next }) =>
       !rests(value) && rests(next!.min) && to - from <= LONGEST_RUN_MS
     ),
   );
+  const readings = points.reduce((sum, { count }) => sum + count, 0);
+  const runsInSilence = runs.size > 1 || readings < FEWEST_POINTS;
   // If a device that sends in bursts rested only in its silences at zero, its mean would be zero.
-  const others = ended.filter(({ value, next }) => !rests(value) && !rests(next!.min)).length;
+  const others =
+    ended.filter(({ value, next }) => !rests(value) && !(rests(next!.min) && rests(next!.max)))
+      .length;
   const sendsBursts = others > 2 && others > ended.length / 3;
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));
-  const reportsChanges = !isEven || switches.length > points.length / 2;
+  const reportsChanges = !isEven || switches.length > points.length / 2 || isSchedule(points);
 
   return pauses.map((pause) => {
     const { value, from, to } = pause;
-    if (to - from > LONGEST_PAUSE_MS) return { to: from, isLevel: false, isWrongClock: true };
-    const isSteady = isUnusual(pause) && rests(value) || runs.size > 1 && runs.has(pause);
+    if (to - from > LONGEST_HOLD_MS) return { to: from, isLevel: false, isWrongClock: true };
+    const isSteady = isUnusual(pause) && rests(value) && !isSampled(Math.abs(value)) ||
+      runsInSilence && runs.has(pause);
     if (isLong(pause) && (sendsBursts || !isSteady)) return { to: from + usualMs, isLevel: false };
     return isSteady || reportsChanges
       ? { to, isLevel: true }

@@ -89,6 +89,11 @@ values:
     await browser.until("#plot .reading", "^0 kW");
   });
 
+  await t.step("a scale does not round the mean away", async () => {
+    await show("meters&topic=meters/heater", recent, recent + 12 * HOUR);
+    await browser.until("#plot .figures", "mean 0.667 kWmax 2 kW");
+  });
+
   await t.step("an empty range names the reading before it", async () => {
     await show("meters&topic=meters/heater", recent + 15 * HOUR, recent + 16 * HOUR);
     await browser.until("#plot .empty", "The last was 2 kW, at .*14:00");

@@ -21,6 +21,15 @@ const cycles = (days, standby) =>
 const HEALTHY = {
   washer: cycles([-1, 0, 1, 1.3, 2, 4, 5, 7, 8, 8.6, 10, 12, 13], 0),
   dishwasher: cycles([-4, 5, 9.5], 0.8),
+  "dishwasher whose standby flickers": [-4, 5, 9.5].flatMap((day) => [
+    ...cycles([day], 0.8),
+    ...steps(
+      T0 + day * DAY + 9 * HOUR,
+      T0 + day * DAY + 12 * HOUR,
+      20_000,
+      (i) => 0.8 + i % 2 / 10,
+    ),
+  ]),
   // It reports only when it starts or stops, and runs for up to five hours.
   pump: steps(T0 - HOUR, END - 5 * HOUR, 11 * HOUR, (i) => (1 + i % 5) * HOUR)
     .flatMap(([at, ms]) => [[at, 750], [at + ms, 0]]),
@@ -172,7 +181,7 @@ Deno.test("a value at zero does not outweigh the others", async (t) => {
 });
 
 Deno.test("a line shows a sampled sensor's few readings as they are", () => {
-  const points = steps(T0, T0 + 7 * DAY, 4 * HOUR, (i) => 10 + i % 3 * 10).map(([at, value]) => (
+  const points = steps(T0, T0 + 7 * DAY, 4 * HOUR, (i) => 10 + i % 7 * 10).map(([at, value]) => (
     { ...bucketPoint(at, [value]), firstAt: at + 50 * MINUTE, lastAt: at + 50 * MINUTE }
   ));
   const shown = withMeanOverTime({ points }, { from: T0, to: T0 + 7 * DAY }, { bucketMs: HOUR });
@@ -188,4 +197,71 @@ Deno.test("a plug rests at a low standby after its only run, and at zero after a
     [at + 9 * HOUR, 0],
   ]);
   assert.equal(overTime(daily, T0 + 5 * DAY).totals.avg.toFixed(0), "62");
+});
+
+/** Is like `overTime`, with several readings in a bucket. */
+function inBuckets(history, to, bucketMs) {
+  const groups = Map.groupBy(history, ([at]) => at - (at - T0) % bucketMs);
+  const points = Array.from(groups, ([at, own]) => ({
+    ...bucketPoint(at, own.map(([, value]) => value)),
+    firstAt: own[0][0],
+    lastAt: own.at(-1)[0],
+  }));
+  return withMeanOverTime({ points }, { from: T0, to }, { bucketMs });
+}
+
+const SAMPLED = {
+  "a meter at its base load": [MINUTE, (i) => i % 1_440 > 1_430 ? 21_000 : 180 + i % 7],
+  "a room with one wild reading": [10 * MINUTE, (i) => i === 100 ? 3_276.7 : 21 + i % 9 / 10],
+  "a fridge with one failed reading": [10 * MINUTE, (i) => i === 100 ? -127 : 1.2 + i % 20 / 5],
+  "a plug that is asked while it is off": [5 * MINUTE, (i) => i % 288 > 260 ? 2_000 : 0],
+};
+
+for (const [name, [step, valueOf]] of Object.entries(SAMPLED)) {
+  Deno.test(`a dead sensor's line ends: ${name}`, () => {
+    const history = steps(T0, T0 + 420 * 10 * MINUTE + 1, step, valueOf);
+    const hasOutage = !name.includes("fridge");
+    const withOutage = history.filter(([at]) => at < T0 + 30 * HOUR || at > T0 + 34 * HOUR);
+    for (const each of hasOutage ? [history, withOutage] : [history]) {
+      for (const bucketMs of [15 * MINUTE, HOUR]) {
+        const { totals, points } = inBuckets(each, T0 + 7 * DAY, bucketMs);
+        assert(totals.gapMs > 4 * DAY, `${totals.gapMs} in buckets of ${bucketMs}`);
+        assert.equal(points.at(-1).heldUntil, undefined);
+      }
+    }
+  });
+}
+
+Deno.test("a calm moment in each burst does not make an anemometer rest", () => {
+  const history = steps(T0, T0 + 7 * DAY, 8 * HOUR, (i) => i)
+    .flatMap(([at, n]) => steps(at, at + 200_000, 10_000, (i) => (i + n) % 4 ? 8 : 0));
+  assert.equal(inBuckets(history, T0 + 7 * DAY, 15 * MINUTE).totals.avg.toFixed(0), "6");
+});
+
+Deno.test("a range that begins during a run", async (t) => {
+  const endingAt = (stop, last, to) =>
+    overTime([[T0 + stop, last]], T0 + to, { at: T0 - 5 * MINUTE, last: 2_400 });
+  await t.step("counts the run", () => {
+    assert.equal(endingAt(4 * HOUR, 0, DAY).totals.avg.toFixed(0), "400");
+  });
+  await t.step("shows what its mean counts", () => {
+    assert.equal(endingAt(10 * MINUTE, 90, HOUR).opening.raw, 2_400);
+  });
+  await t.step("says if it leaves that time out", () => {
+    assert.equal(endingAt(12 * HOUR, 0, DAY).totals.gapMs, 12 * HOUR);
+  });
+});
+
+Deno.test("a thermostat's schedule stays level", () => {
+  const history = steps(T0, T0 + 7 * DAY, DAY, () => 21)
+    .flatMap(([at, value]) => [[at, value], [at + 16 * HOUR, 17]]);
+  assert(overTime(history, T0 + 7 * DAY).points.every(({ heldUntil }) => heldUntil));
+});
+
+Deno.test("a query holds no value from an unset clock into a real day", async () => {
+  await using house = await openProvider({ ingest: [PLUGS] });
+  const plugs = plugsOn(house.provider, T0 + DAY);
+  await plugs.add("plug", [[12_000, 2_111], [T0 + 20 * HOUR, 100], [T0 + 22 * HOUR, 200]]);
+  const { rows } = await plugs.ask("plugs", "plug", { every: "1d" });
+  assert.deepEqual(rows.at(-1), [T0, 150]);
 });

@@ -1,5 +1,8 @@
 /** The mean over time, for which each reading holds until the next. */
 
+/** A longer pause comes from a wrong clock, so no value holds in it. */
+export const LONGEST_HOLD_MS = 400 * 86_400_000;
+
 export interface HeldSpan {
   first_at: number;
   last: number;

@@ -3,7 +3,7 @@ import { type Buckets, EARLIEST, LATEST } from "../../../platform/time/buckets.t
 import { toMilliseconds } from "../../../platform/time/clock.ts";
 import type { Cell } from "../../../storage/contract/ingest.ts";
 import { BUCKET } from "../../../storage/tables/figures.ts";
-import { type HeldSpan, weighted } from "../../../storage/tables/held.ts";
+import { type HeldSpan, LONGEST_HOLD_MS, weighted } from "../../../storage/tables/held.ts";
 import type { KeptRollup } from "../../rollups/rollup.ts";
 import { compareGroups, Groups } from "../tally.ts";
 import type { Inquiry } from "./inquiry.ts";
@@ -20,7 +20,7 @@ export class TimeWeighted {
   readonly #before = new Groups<(Reading | undefined)[]>(() => []);
   #group: readonly Cell[] | undefined;
   /** The latest reading of each value of `#group`. */
-  #latest: (number | undefined)[] = [];
+  #latest: (Reading | undefined)[] = [];
   readonly #from: number;
   readonly #to: number;
 
@@ -63,14 +63,14 @@ export class TimeWeighted {
   next(group: readonly Cell[], bucket: number, value: number, own: Readonly<HeldSpan>): number {
     if (this.#group === undefined || compareGroups(this.#group, group) !== 0) {
       this.#group = group;
-      this.#latest = this.#before.find(group)?.map((reading) => reading?.[2]) ?? [];
+      this.#latest = [...this.#before.find(group) ?? []];
     }
     const before = this.#latest[value];
-    this.#latest[value] = own.last;
     const { first_at, last_at } = own;
+    this.#latest[value] = [last_at, 0, own.last];
     const end = Math.max(last_at, Math.min(this.#to, this.buckets.end(bucket)));
     const mean = weighted(own.held, last_at - first_at, own.last, end - last_at);
-    if (before === undefined) return mean;
-    return weighted(mean, end - first_at, before, first_at - Math.max(bucket, this.#from));
+    if (before === undefined || first_at - before[0] > LONGEST_HOLD_MS) return mean;
+    return weighted(mean, end - first_at, before[2], first_at - Math.max(bucket, this.#from));
   }
 }
