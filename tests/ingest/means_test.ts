@@ -5,6 +5,9 @@ import { HeldRepairs } from "../../src/ingest/rollups/held_repairs.ts";
 import { RepairBudget } from "../../src/ingest/rollups/repair_budget.ts";
 import { Buckets, Zone } from "../../src/platform/time/buckets.ts";
 import { fromMilliseconds } from "../../src/platform/time/clock.ts";
+import { backUp } from "../../src/storage/backup/copy.ts";
+import { restore } from "../../src/storage/backup/restore.ts";
+import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { rollupState } from "../../src/storage/sqlite/tables/rollup_rows.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
@@ -111,11 +114,26 @@ Deno.test("a rollup waits for its column while a user's SQL counts on its width"
 });
 
 Deno.test("a user's column with the name of a mean stays the user's", () => {
-  for (const type of ["TEXT", "REAL DEFAULT 1"]) {
+  for (const type of ["TEXT", "REAL DEFAULT 1", "REAL"]) {
     using database = releasedWith(`ALTER TABLE hourly ADD COLUMN power_held ${type}`);
     createIngestTables(database, [PLUGS]);
     assert.deepEqual(rollupState(database, "hourly").held, []);
   }
+});
+
+Deno.test("the means stay the broker's in a rollup that grows, is restored or is salvaged", async () => {
+  const folder = Deno.makeTempDirSync();
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
+  await using house = await openProvider({ ingest: [PLUGS] });
+  const progress = { copied() {}, checking() {} };
+  await backUp(house.filePath, `${folder}/backup.db`, progress);
+  await restore(`${folder}/backup.db`, `${folder}/restored.db`, progress);
+  await salvage(`${folder}/restored.db`, `${folder}/salvaged.db`, progress);
+  using database = openDatabase(`${folder}/salvaged.db`);
+  const values = ["power", "volts"];
+  const columns = new Map(values.map((name) => [name, "REAL"]));
+  createIngestTables(database, [{ ...PLUGS, columns, rollups: [{ ...HOURLY, values }] }]);
+  assert.deepEqual(rollupState(database, "hourly").held, values);
 });
 
 Deno.test("a bucket that keeps getting late rows is repaired seldom, and ends right", async () => {

@@ -8,7 +8,7 @@ import { columnTypes, hasTables, TABLES } from "../postgresql/schema/schema.ts";
 import { piecesOf, rowsOf, type Runner } from "../postgresql/client/statement.ts";
 import { ingestTablesIn } from "../postgresql/tables/schema.ts";
 import { REFUSE_UNFINISHED } from "../postgresql/schema/unfinished.ts";
-import { PLAIN_REAL_COLUMNS } from "../postgresql/tables/held_columns.ts";
+import { OWN_HELD_COLUMNS } from "../postgresql/tables/held_columns.ts";
 import { heldColumn } from "../tables/held.ts";
 import { lackingHeld } from "../tables/rollup_definition.ts";
 import { createRollup } from "../sqlite/tables/rollup_rows.ts";
@@ -112,7 +112,7 @@ async function move(server: Runner, file: DatabaseSync, report: TableReport): Pr
         name,
       );
     // A user's column may have the name of a mean over time.
-    const means = (await rowsOf(server, PLAIN_REAL_COLUMNS, name)).flat();
+    const means = (await rowsOf(server, OWN_HELD_COLUMNS, name)).flat();
     const others = lackingHeld(definition, means).map(heldColumn);
     await copy(server, file, name, report, others);
   }

@@ -29,7 +29,7 @@ import {
 import { tableOfRollup } from "../postgresql/tables/wide_rollup.ts";
 import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/schema/unfinished.ts";
 import { BUCKET } from "../tables/figures.ts";
-import { plainRealColumns } from "../sqlite/tables/rollup_rows.ts";
+import { ownHeldColumns } from "../sqlite/tables/rollup_rows.ts";
 import { heldColumn } from "../tables/held.ts";
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
 import { AMQP_TABLES } from "../sqlite/workers/schema/amqp_schema.ts";
@@ -304,7 +304,7 @@ class PostgresqlImport {
     const own = Object.hasOwn(TABLES, table);
     if (own && !hasProgressColumn(this.file)) types.delete(PROGRESS_COLUMN);
     // A rollup may lack the columns for the means over time, or have a user's of such a name.
-    const means = plainRealColumns(this.file, table);
+    const means = ownHeldColumns(this.file, table);
     for (const column of types.has(BUCKET) ? types.keys() : []) {
       const isMean = column.endsWith(heldColumn("")) && !by.includes(column);
       if (isMean && !means.includes(column)) types.delete(column);

@@ -62,10 +62,7 @@ export function lackingHeld(definition: string, columns: readonly string[]): str
   return wantingHeld(definition).filter((value) => !taken.has(heldColumn(value).toLowerCase()));
 }
 
-/**
- * @param columns those of the rollup's table that are declared like a mean over time: a plain
- *   floating-point number without a default. Any other one of such a name is a user's.
- */
+/** @param columns those that the broker has marked as its means over time */
 export function stateOf(
   definition: string,
   columns: readonly string[],

@@ -64,7 +64,7 @@ Deno.test("a rollup that may not get the column works with estimates, and says w
   assert.match(warning, /cannot get its columns.*must be owner/);
   assert.deepEqual(await heldIn(opened.provider, "a"), [40, true]);
 
-  await opened.sql(JSON.parse(/sql=(".*")/.exec(warning)[1]));
+  for (const sql of JSON.parse(/sql=(".*")/.exec(warning)[1]).split("; ")) await opened.sql(sql);
   await opened.restart();
   assert.deepEqual([await heldIn(opened.provider, "b"), opened.lines], [[60, false], []]);
 });
@@ -98,10 +98,23 @@ Deno.test("a migration carries the means, and takes a rollup that lacks their co
       40,
       held,
     ]]);
+    await opened.restart(targetOf(server.url, schema));
+    assert.deepEqual(await heldIn(opened.provider, "b"), [60, false]);
     if (held === null) break;
     using database = openDatabase(path);
     database.exec("ALTER TABLE hourly DROP COLUMN power_held");
   }
+});
+
+Deno.test("the means stay the broker's in a dump that is restored", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS] });
+  await opened.provider.close();
+  const to = ["-h127.0.0.1", `-p${server.port}`, "-Upostgres", "-dpostgres"];
+  await server.run("pg_dump", ...to, "-Fc", `-n${opened.schema}`, "-fmeans.dump");
+  await opened.sql(`DROP SCHEMA ${opened.schema} CASCADE`);
+  await server.run("pg_restore", ...to, "means.dump");
+  await opened.restart();
+  assert.deepEqual(await heldIn(opened.provider, "a"), [60, false]);
 });
 
 Deno.test("a user's trigger and a user's column keep working, with estimates", async () => {
@@ -119,10 +132,12 @@ Deno.test("a user's trigger and a user's column keep working, with estimates", a
   assert.deepEqual(await heldIn(opened.provider, "a"), [40, true]);
 
   await opened.sql("DROP TRIGGER mine ON hourly");
-  await opened.sql("ALTER TABLE hourly ADD COLUMN power_held float8 DEFAULT 7");
+  await opened.sql("ALTER TABLE hourly ADD COLUMN power_held float8");
+  await opened.sql("UPDATE hourly SET power_held = 7");
   await opened.restart();
   assert.deepEqual([await heldIn(opened.provider, "b"), opened.lines], [[40, true], []]);
-  assert.deepEqual([...await opened.sql("SELECT DISTINCT power_held FROM hourly")], [[7]]);
+  const own = await opened.sql("SELECT power_held FROM hourly ORDER BY _topic");
+  assert.deepEqual([...own], [[7], [null]]);
 
   // A migration does not take it for a mean either.
   await opened.provider.close();
@@ -134,9 +149,8 @@ Deno.test("a user's trigger and a user's column keep working, with estimates", a
   {
     using database = openDatabase(path);
     assert.equal(database.prepare(counted).get().means, 0);
-    database.exec(
-      "ALTER TABLE hourly DROP power_held; ALTER TABLE hourly ADD power_held DEFAULT 7",
-    );
+    database.exec(`ALTER TABLE hourly DROP power_held; ALTER TABLE hourly ADD power_held REAL;
+      UPDATE hourly SET power_held = 7`);
   }
   const schema = server.schema();
   await sqliteToPostgresql(path, targetOf(server.url, schema), stamp, report);

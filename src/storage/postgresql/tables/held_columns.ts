@@ -14,9 +14,16 @@ import { isLockTimeout } from "./locks.ts";
 const COLUMNS = `SELECT attname::text FROM pg_attribute
   WHERE attrelid = to_regclass(quote_ident($1)) AND NOT attisdropped`;
 
-/** Selects the columns of a table that are declared like a mean over time. */
-export const PLAIN_REAL_COLUMNS =
-  `${COLUMNS} AND atttypid = 'float8'::regtype AND NOT atthasdef AND NOT attnotnull`;
+/** This comment tells the broker's column from a user's. Stored columns have it, so it cannot change. */
+const MARK = "'saguin: the mean over time'";
+
+export const OWN_HELD_COLUMNS = `${COLUMNS} AND col_description(attrelid, attnum) = ${MARK}`;
+
+export function markHeld(rollup: string, values: readonly string[]): Statement[] {
+  return values.map((value) => [
+    `COMMENT ON COLUMN ${quoted(rollup)}.${quoted(heldColumn(value))} IS ${MARK}`,
+  ]);
+}
 
 const PUBLISHED = "SELECT tablename FROM pg_publication_tables WHERE schemaname = current_schema()";
 
@@ -25,12 +32,13 @@ const TRIGGERS = `SELECT tgname::text, relname::text, prosrc FROM pg_trigger
   WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
     AND relnamespace = to_regnamespace(quote_ident(current_schema()))`;
 
-async function addition(runner: Runner, rollup: string): Promise<Statement | undefined> {
+async function addition(runner: Runner, rollup: string): Promise<Statement[] | undefined> {
   const stored = `SELECT definition, ARRAY(${COLUMNS}) FROM saguin_rollups WHERE name = $1`;
   const [[definition, columns]] = await rowsOf(runner, stored, rollup);
-  const added = lackingHeld(definition, columns)
-    .map((value) => `ADD COLUMN ${quoted(heldColumn(value))} float8`);
-  return added.length === 0 ? undefined : [`ALTER TABLE ${quoted(rollup)} ${added.join(", ")}`];
+  const values = lackingHeld(definition, columns);
+  if (values.length === 0) return;
+  const added = values.map((value) => `ADD COLUMN ${quoted(heldColumn(value))} float8`);
+  return [[`ALTER TABLE ${quoted(rollup)} ${added.join(", ")}`], ...markHeld(rollup, values)];
 }
 
 export async function addHeldColumns(
@@ -54,17 +62,17 @@ export async function addHeldColumns(
   };
   // A dump locks all tables, and the start must not wait for each.
   let lock: string | undefined;
-  for (const [i, statement] of additions.entries()) {
-    if (statement === undefined) continue;
+  for (const [i, statements] of additions.entries()) {
+    if (statements === undefined) continue;
     let error = obstacleOf(rollups[i]) ?? lock;
     try {
-      if (error === undefined) await transactions.send([LIMIT_WAIT, statement], []);
+      if (error === undefined) await transactions.send([LIMIT_WAIT, ...statements], []);
     } catch (refusal) {
       if (sqlState(refusal) === undefined) throw refusal;
       error = errorText(refusal);
       if (isLockTimeout(refusal)) lock = error;
     }
     if (error === undefined) continue;
-    log.warn(WITHOUT_HELD, { provider, table: rollups[i], error, sql: statement[0] });
+    log.warn(WITHOUT_HELD, { provider, table: rollups[i], error, sql: statements.join("; ") });
   }
 }

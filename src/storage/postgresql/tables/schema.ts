@@ -24,7 +24,7 @@ import {
 import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql.ts";
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
-import { PLAIN_REAL_COLUMNS } from "./held_columns.ts";
+import { markHeld, OWN_HELD_COLUMNS } from "./held_columns.ts";
 import { heldColumn, heldValues } from "../../tables/held.ts";
 import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
 import { ddl, dropColumn } from "../schema/ddl.ts";
@@ -141,9 +141,10 @@ function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
   const { by, values } = rollup;
   const wide = isWide(rollup);
   const stored = tableOfRollup(rollup);
+  const held = wide ? [] : heldValues(by, values);
   const figures = wide ? arraysOf(rollup).map(({ array }) => `${array} float8[]`) : [
     ...columnsOfValues(values),
-    ...heldValues(by, values).map((value) => columnSql(heldColumn(value), "REAL")),
+    ...held.map((value) => columnSql(heldColumn(value), "REAL")),
   ];
   const columns = [
     ...by.map((column) => columnSql(column, typesOf(table).get(column)!)),
@@ -159,6 +160,7 @@ function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
       stored,
       `(${ID}, ${BUCKET} bigint NOT NULL, ${columns}) WITH (${settings})`,
     ),
+    ...markHeld(stored, held),
     createIndex(stored, { name: timeIndex(stored), columns: [BUCKET] }),
     ...by.length === 0
       ? []
@@ -240,7 +242,7 @@ async function addValues(
     // With very many values, a row has no room for their means over time.
     const staying = heldValues(old.by, grown.values);
     const going = heldValues(old.by, old.values).filter((value) => !staying.includes(value));
-    const own = going.length > 0 ? (await rowsOf(runner, PLAIN_REAL_COLUMNS, old.name)).flat() : [];
+    const own = going.length > 0 ? (await rowsOf(runner, OWN_HELD_COLUMNS, old.name)).flat() : [];
     return [
       ...going.map(heldColumn).filter((it) => own.includes(it)).map((it) =>
         dropColumn(old.name, it)

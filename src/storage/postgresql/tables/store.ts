@@ -23,7 +23,7 @@ import { cutAt } from "../reads/messages.ts";
 import { PostgresqlReader } from "../reads/reader.ts";
 import { piecesAlone, rowsOf, type Runner, type Statement } from "../client/statement.ts";
 import { LONGEST_INDEXED } from "./cells.ts";
-import { PLAIN_REAL_COLUMNS } from "./held_columns.ts";
+import { OWN_HELD_COLUMNS } from "./held_columns.ts";
 import { documentsSelect, newestKeys, querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";
 
@@ -87,7 +87,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   async rollupState(rollup: string): Promise<RollupState> {
-    const stored = `SELECT definition, ARRAY(${PLAIN_REAL_COLUMNS}), up_to, since
+    const stored = `SELECT definition, ARRAY(${OWN_HELD_COLUMNS}), up_to, since
       FROM saguin_rollups WHERE name = $1`;
     const [[definition, columns, upTo, since]] = await rowsOf(this, stored, rollup);
     return stateOf(definition, columns, upTo, since);

@@ -24,7 +24,8 @@ export interface NewColumns {
  * @param columns the number of columns that the table will have
  */
 export function canAppend(sql: string, columns: number): boolean {
-  return columns <= MOST_COLUMNS && /(, doc TEXT NOT NULL|\) VIRTUAL|_held" REAL)\)$/.test(sql);
+  return columns <= MOST_COLUMNS &&
+    /(, doc TEXT NOT NULL|\) VIRTUAL|saguin_mean NULL)\)$/.test(sql);
 }
 
 /** The caller manages the transaction. */

@@ -72,8 +72,12 @@ function columnsOfValues(values: readonly string[]): string[] {
   ];
 }
 
+/** The constraint forbids nothing. Its name tells the broker's column from a user's. */
+const HELD_TYPE = "REAL CONSTRAINT saguin_mean NULL";
+const OWN_HELD = new RegExp(`"([^"]+)" ${HELD_TYPE}`, "g");
+
 function heldSql(value: string): string {
-  return `${quoted(heldColumn(value))} REAL`;
+  return `${quoted(heldColumn(value))} ${HELD_TYPE}`;
 }
 
 function columnNames(database: DatabaseSync, table: string): string[] {
@@ -81,10 +85,9 @@ function columnNames(database: DatabaseSync, table: string): string[] {
     .map(({ name }) => `${name}`);
 }
 
-export function plainRealColumns(database: DatabaseSync, table: string): string[] {
-  const sql = `SELECT name FROM pragma_table_info(?)
-    WHERE type = 'REAL' AND dflt_value IS NULL AND NOT "notnull"`;
-  return cached(database, sql).all(table).map(({ name }) => `${name}`);
+export function ownHeldColumns(database: DatabaseSync, table: string): string[] {
+  const sql = isInSchema(database, table) ? tableSql(database, table) : "";
+  return Array.from(sql.matchAll(OWN_HELD), ([, name]) => name);
 }
 
 /** Returns the columns for the mean over time that a rollup lacks, unless their names are taken. */
@@ -142,7 +145,7 @@ export function rollupState(database: DatabaseSync, name: string): RollupState {
   const row = cached(database, "SELECT * FROM saguin_rollups WHERE name = ?").get(name)!;
   return stateOf(
     row.definition as string,
-    plainRealColumns(database, name),
+    ownHeldColumns(database, name),
     row.up_to as number,
     row.since as number | null,
   );
