@@ -10,6 +10,7 @@ import { restore } from "../../src/storage/backup/restore.ts";
 import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { rollupState } from "../../src/storage/sqlite/tables/rollup_rows.ts";
+import { userObjects } from "../../src/storage/sqlite/tables/user_objects.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
 import { openDatabase } from "../support/database.ts";
 import {
@@ -82,9 +83,12 @@ function releasedWith(sql: string) {
   return database;
 }
 
-Deno.test("a rollup waits for its column while a user's SQL counts on its width", () => {
+Deno.test("a rollup waits for its column while a user's view or trigger would fail with it", () => {
   const trigger = (body) => `CREATE TRIGGER mine AFTER INSERT ON hourly BEGIN ${body}; END`;
   const union = "UNION ALL SELECT * FROM archive";
+  const copying = (event) =>
+    `CREATE TRIGGER mine ${event} BEGIN INSERT INTO hourly VALUES (${Array(11).fill(1)}); END`;
+  const source = "CREATE TABLE source(a, b);";
   for (
     const [sql, isHarmless] of [
       [trigger("INSERT INTO archive SELECT * FROM hourly WHERE _id = new._id"), false],
@@ -94,6 +98,28 @@ Deno.test("a rollup waits for its column while a user's SQL counts on its width"
         `CREATE VIEW v AS SELECT * FROM hourly; CREATE VIEW mine AS SELECT * FROM v ${union}`,
         false,
       ],
+      [`${source} ${copying("AFTER INSERT ON source")}`, false],
+      [`${source} ${copying("BEFORE DELETE ON source")}`, false],
+      [`${source} ${copying("AFTER UPDATE ON source")}`, false],
+      [
+        `${source} ${copying("AFTER UPDATE OF B ON source")};
+        CREATE TRIGGER broken AFTER UPDATE OF a ON source BEGIN DELETE FROM gone; END`,
+        false,
+      ],
+      [`CREATE VIEW form AS SELECT 1 AS a; ${copying("INSTEAD OF UPDATE ON form")}`, false],
+      [
+        `CREATE TABLE own(power_held); CREATE VIEW mine AS SELECT power_held FROM hourly, own`,
+        false,
+      ],
+      // Only the user's program can compile these two.
+      [`CREATE VIEW mine AS SELECT * FROM hourly WHERE _topic REGEXP 'a' ${union}`, false],
+      [`CREATE VIEW mine AS SELECT * FROM hourly WHERE _topic = "a" ${union}`, false],
+      ["CREATE VIEW mine AS SELECT * FROM archive WHERE _topic REGEXP 'a'", true],
+      [
+        `CREATE VIEW mine AS SELECT * FROM hourly, gone; ${copying("INSTEAD OF UPDATE ON mine")}`,
+        true,
+      ],
+      [trigger("INSERT INTO archive(_id) SELECT _id FROM (SELECT * FROM hourly)"), true],
       ["CREATE VIEW mine AS SELECT * FROM hourly WHERE power_max > 9", true],
       ["CREATE VIEW mine AS SELECT count(*), power_sum * 2 FROM hourly UNION SELECT 1, 2", true],
       [`CREATE VIEW hourly_old AS SELECT * FROM archive ${union}`, true],
@@ -107,10 +133,48 @@ Deno.test("a rollup waits for its column while a user's SQL counts on its width"
     assert.equal(said.length, isHarmless ? 0 : 1);
     database.exec("INSERT INTO hourly(_bucket) VALUES (0)");
     if (isHarmless) continue;
-    assert.match(said[0].error, /(view|trigger) mine/);
+    assert.match(said[0].error, /(view|trigger) .*mine/);
     database.exec(said[0].sql);
     assert.deepEqual(rollupState(database, "hourly").held, ["power"]);
   }
+});
+
+const TWO_ROLLUPS = [{ ...PLUGS, rollups: [HOURLY, { ...HOURLY, name: "daily", every: "1d" }] }];
+
+/** Runs `sql` and starts, and returns how many columns for means each of the two rollups has. */
+function heldAfter(database, sql: string) {
+  database.exec(sql);
+  createIngestTables(database, TWO_ROLLUPS);
+  return ["hourly", "daily"].map((name) => rollupState(database, name).held.length);
+}
+
+Deno.test("a union of two rollups works after an upgrade, and after one is filled again", () => {
+  using database = releasedWith("");
+  heldAfter(database, "");
+  const released = `ALTER TABLE hourly DROP power_held; ALTER TABLE daily DROP power_held;
+    CREATE VIEW mine AS SELECT * FROM hourly UNION ALL SELECT * FROM daily`;
+  for (const sql of [released, "DROP TABLE hourly", "DROP TABLE hourly; DROP TABLE daily"]) {
+    assert.deepEqual(heldAfter(database, sql), [1, 1], sql);
+    database.exec("SELECT * FROM mine");
+  }
+});
+
+Deno.test("a new rollup gets its column unless fewer of a user's views work with it", () => {
+  using database = releasedWith(
+    "CREATE VIEW narrow AS SELECT * FROM hourly UNION ALL SELECT * FROM archive",
+  );
+  assert.deepEqual(heldAfter(database, "DROP TABLE hourly"), [0, 1]);
+  database.exec("SELECT * FROM narrow");
+  const wide = "CREATE VIEW wide AS SELECT * FROM hourly UNION ALL SELECT * FROM daily";
+  assert.deepEqual(heldAfter(database, wide), [0, 1]);
+  assert.deepEqual(heldAfter(database, "DROP TABLE hourly"), [1, 1]);
+});
+
+Deno.test("the broker's own views and triggers are not tried", async () => {
+  await using house = await openProvider({ ingest: [PLUGS] });
+  using database = openDatabase(house.filePath);
+  assert.ok(database.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'trigger'").get());
+  assert.deepEqual(userObjects(database), []);
 });
 
 Deno.test("a user's column with the name of a mean stays the user's", () => {

@@ -253,3 +253,7 @@ export function withEscapes(text: string, upperCase = false): string {
 export function whenNumber(value: string, then: string): string {
   return `WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${then}`;
 }
+
+/** The query of a table's document view, up to the table's name. */
+export const DOCUMENT_SELECT =
+  "SELECT _id, json_set(doc,'$._topic',_topic,'$._received_at',_received_at) AS doc FROM";

@@ -18,11 +18,11 @@ import {
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch, tableSql } from "./index_list.ts";
-import { whatCountsColumns } from "./wildcards.ts";
+import { userObjects } from "./user_objects.ts";
 import { arraysOf, cached } from "../workers/connection/statements.ts";
 
-/** Throws if the rollup exists, and differs in more than its values. */
-export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
+/** Returns true if the rollup is new. Throws if it exists, and differs in more than its values. */
+export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): boolean {
   const { name, by, values } = rollup;
   const run = (sql: string, ...bound: string[]) => database.prepare(sql).run(...bound);
   run(
@@ -38,14 +38,14 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
       name,
       table.name,
     );
-    return;
+    return false;
   }
   const types = typesOf(table);
   const columns = [
     ...by.map((column) => `${quoted(column)} ${storedType(types.get(column)!)}`),
     ...columnsOfValues(values),
-    // A user's view outlives a rollup that was dropped to be filled again.
-    ...whatCountsColumns(database, name) ? [] : heldValues(by, values).map(heldSql),
+    // If a user has views or triggers, `addHeldColumns` tries them with these columns first.
+    ...userObjects(database).length > 0 ? [] : heldValues(by, values).map(heldSql),
   ];
   run(
     `CREATE TABLE ${quoted(name)}(_id INTEGER PRIMARY KEY, ${BUCKET} INTEGER NOT NULL, ${
@@ -58,6 +58,7 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
   }
   run("DELETE FROM saguin_rollups WHERE name = ?", name);
   run("INSERT INTO saguin_rollups VALUES (?, ?, 0, NULL)", name, definitionOf(table.name, rollup));
+  return true;
 }
 
 function columnsOfValues(values: readonly string[]): string[] {

@@ -1,23 +1,21 @@
 import type { DatabaseSync } from "node:sqlite";
 import { documentView, quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
-import { isFailedWrite, SQLITE_FULL, sqliteCode } from "../errors/result_codes.ts";
+import { sqliteCode } from "../errors/result_codes.ts";
 import {
   columnsOf,
   indexesOf,
   type IngestTable,
   type TableIndex,
 } from "../../../config/ingest/table.ts";
-import { WITHOUT_HELD } from "../../tables/held.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
-import { definitionOf, indexedColumns, isMadeHere } from "./column_sql.ts";
+import { definitionOf, DOCUMENT_SELECT, indexedColumns, isMadeHere } from "./column_sql.ts";
 import { upgradeColumns } from "./column_upgrade.ts";
+import { addHeldColumns } from "./held_columns.ts";
 import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes, tableSql } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
-import { createRollup, missingHeldColumns } from "./rollup_rows.ts";
-import { whatCountsColumns } from "./wildcards.ts";
+import { createRollup } from "./rollup_rows.ts";
 import type { Say } from "../messaging/file_messages.ts";
-import { atomically } from "../workers/schema/upgrade.ts";
 import { cached } from "../workers/connection/statements.ts";
 
 /** For a table with more rows, a new index is built in the background after the start. */
@@ -43,6 +41,7 @@ export function createIngestTables(
   changed = tables,
   say: Say = () => {},
 ): void {
+  const created = new Set<string>();
   database.prepare("BEGIN IMMEDIATE").run();
   try {
     const wanted = tables.flatMap(indexesOf).map(({ name }) => name);
@@ -55,7 +54,9 @@ export function createIngestTables(
       const { table } = maker;
       making(table.name, () => maker.finish());
       for (const rollup of table.rollups ?? []) {
-        making(rollup.name, () => createRollup(database, table, rollup));
+        if (making(rollup.name, () => createRollup(database, table, rollup))) {
+          created.add(rollup.name);
+        }
       }
     }
     database.prepare("COMMIT").run();
@@ -63,38 +64,7 @@ export function createIngestTables(
     if (database.isTransaction) database.prepare("ROLLBACK").run();
     throw error;
   }
-  addHeldColumns(database, changed, say);
-}
-
-function alterations({ table, definitions }: NewColumns): string[] {
-  return definitions.map((each) => `ALTER TABLE ${quoted(table)} ADD COLUMN ${each}`);
-}
-
-/** A rollup also works without these columns, so on a full disk they wait for the next start. */
-function addHeldColumns(database: DatabaseSync, tables: readonly IngestTable[], say: Say): void {
-  const additions = tables.flatMap(({ rollups = [] }) => rollups)
-    .flatMap(({ name }) => missingHeldColumns(database, name))
-    .filter((addition) => {
-      const { table } = addition;
-      const user = whatCountsColumns(database, table);
-      if (user === undefined) return true;
-      const sql = alterations(addition).join("; ");
-      say(WITHOUT_HELD, { table, error: `the ${user} might fail with them`, sql }, "warn");
-      return false;
-    });
-  if (additions.length === 0) return;
-  const { appended = [], altered = [] } = Object.groupBy(
-    additions,
-    ({ sql, definitions }) => canAppend(sql, definitions.length) ? "appended" : "altered",
-  );
-  try {
-    atomically(database, () => {
-      appendColumns(database, appended);
-      for (const sql of altered.flatMap(alterations)) database.prepare(sql).run();
-    });
-  } catch (error) {
-    if (sqliteCode(error) !== SQLITE_FULL && !isFailedWrite(error)) throw error;
-  }
+  addHeldColumns(database, changed, created, say);
 }
 
 /** Returns the tables of which somebody has dropped a part that the broker makes. */
@@ -192,8 +162,7 @@ class TableMaker {
       }
     }
     this.#run(
-      `CREATE VIEW IF NOT EXISTS ${quoted(documentView(name))} AS SELECT _id, ` +
-        `json_set(doc,'$._topic',_topic,'$._received_at',_received_at) AS doc FROM ${table}`,
+      `CREATE VIEW IF NOT EXISTS ${quoted(documentView(name))} AS ${DOCUMENT_SELECT} ${table}`,
     );
   }
 
