@@ -52,13 +52,3 @@ export function heldValues(by: readonly string[], values: readonly string[]): st
   if (values.length > MOST_VALUES) return [];
   return values.filter((value) => !taken.includes(heldColumn(value).toLowerCase()));
 }
-
-const SQL_COMMENT = /--.*|\/\*[^]*?\*\//g;
-const WILDCARD = /(\b(SELECT|DISTINCT|ALL)|[,.])\s*\*/i;
-
-/** Returns true if a user's SQL names `table`, and has a `*` that stands for all columns. */
-export function hasWildcardFor(sql: string, table: string): boolean {
-  // What looks like a comment may be inside a string, so both readings count.
-  return [sql, sql.replace(SQL_COMMENT, " ")].some((text) => WILDCARD.test(text)) &&
-    new RegExp(`(?<!\\w)${RegExp.escape(table)}(?!\\w)`, "i").test(sql);
-}

@@ -117,6 +117,38 @@ Deno.test("the means stay the broker's in a dump that is restored", async () => 
   assert.deepEqual(await heldIn(opened.provider, "a"), [60, false]);
 });
 
+Deno.test("a rollup waits for its column while a user's function names it", async () => {
+  await using opened = await openProvider(server, { ingest: [PLUGS] });
+  for (
+    const sql of [
+      "ALTER TABLE hourly DROP COLUMN power_held",
+      "CREATE TABLE archive AS SELECT * FROM hourly",
+      "GRANT ALL ON archive TO PUBLIC",
+      `CREATE FUNCTION snap() RETURNS void LANGUAGE plpgsql
+        AS $$BEGIN INSERT INTO archive SELECT * FROM Hourly; END$$`,
+      `CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql
+        AS $$BEGIN PERFORM snap(); RETURN NULL; END$$`,
+      "CREATE TRIGGER mine AFTER INSERT ON plugs EXECUTE FUNCTION keep()",
+    ]
+  ) await opened.sql(sql);
+  for (const [topic, sql] of [["a", "SELECT 1"], ["b", "DROP TABLE hourly"]]) {
+    await opened.sql(sql);
+    await opened.restart();
+    assert.match(opened.lines.pop() ?? "", /cannot get its columns.*function snap/, sql);
+    assert.deepEqual(await heldIn(opened.provider, topic), [40, true]);
+  }
+
+  await opened.sql("DROP FUNCTION snap, keep CASCADE");
+  await opened.sql("CREATE FUNCTION old() RETURNS SETOF hourly LANGUAGE sql AS 'TABLE archive'");
+  await opened.restart();
+  assert.match(opened.lines.pop(), /cannot get its columns.*function old/);
+
+  await opened.sql("DROP FUNCTION old");
+  await opened.sql("CREATE FUNCTION other() RETURNS int LANGUAGE sql AS 'SELECT 1 AS hourly_sum'");
+  await opened.restart();
+  assert.deepEqual([await heldIn(opened.provider, "c"), opened.lines], [[60, false], []]);
+});
+
 Deno.test("a user's trigger and a user's column keep working, with estimates", async () => {
   await using opened = await openProvider(server, { ingest: [PLUGS] });
   await opened.sql("ALTER TABLE hourly DROP COLUMN power_held");

@@ -2,7 +2,7 @@
 import { quoted } from "../../../config/ingest/names.ts";
 import type { IngestTable } from "../../../config/ingest/table.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
-import { hasWildcardFor, heldColumn, WITHOUT_HELD } from "../../tables/held.ts";
+import { heldColumn, WITHOUT_HELD } from "../../tables/held.ts";
 import { lackingHeld } from "../../tables/rollup_definition.ts";
 import { sqlState } from "../client/connection.ts";
 import { GatheringRunner } from "../client/gathering.ts";
@@ -27,10 +27,29 @@ export function markHeld(rollup: string, values: readonly string[]): Statement[]
 
 const PUBLISHED = "SELECT tablename FROM pg_publication_tables WHERE schemaname = current_schema()";
 
-const TRIGGERS = `SELECT tgname::text, relname::text, prosrc FROM pg_trigger
-  JOIN pg_class ON pg_class.oid = tgrelid JOIN pg_proc ON pg_proc.oid = tgfoid
-  WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
-    AND relnamespace = to_regnamespace(quote_ident(current_schema()))`;
+/** Objects with lower ids belong to the server. */
+const FIRST_USER_OID = 16_384;
+
+/** The text of a trigger names its table, and that of a function includes its types. */
+const NAMING = String.raw`SELECT object FROM (
+    SELECT 'trigger ' || tgname, pg_get_triggerdef(t.oid)
+    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid
+    WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
+      AND relnamespace = to_regnamespace(quote_ident(current_schema()))
+    UNION ALL
+    SELECT 'function ' || proname,
+      concat_ws(' ', prosrc, pg_get_function_arguments(oid), pg_get_function_result(oid))
+    FROM pg_proc WHERE oid >= ${FIRST_USER_OID} AND NOT starts_with(proname, 'saguin_')
+      AND oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_proc'::regclass AND deptype = 'e')
+  ) AS found (object, text) WHERE text ~* ('\m' || $1::text || '\M') ORDER BY 1 LIMIT 1`;
+
+/**
+ * Returns a user's function or trigger that names a rollup, such as "function copy". The server
+ * compiles a function only as it runs, so nobody can tell whether further columns would break it.
+ */
+export async function whatNames(runner: Runner, rollup: string): Promise<string | undefined> {
+  return (await rowsOf(runner, NAMING, rollup))[0]?.[0];
+}
 
 async function addition(runner: Runner, rollup: string): Promise<Statement[] | undefined> {
   const stored = `SELECT definition, ARRAY(${COLUMNS}) FROM saguin_rollups WHERE name = $1`;
@@ -51,20 +70,16 @@ export async function addHeldColumns(
   const additions = await Promise.all(rollups.map((name) => addition(reads, name)));
   if (!additions.some(Boolean)) return;
   const published = (await rowsOf(transactions, PUBLISHED)).flat();
-  const triggers = await rowsOf(transactions, TRIGGERS);
-  const obstacleOf = (rollup: string) => {
-    if (published.includes(rollup)) return "a logical replica would stop at it";
-    // A trigger on the rollup may hand the whole row to any function, so its text proves nothing.
-    const found = triggers.find(([, on, source]) =>
-      on === rollup || hasWildcardFor(source, rollup)
-    );
-    return found && `the trigger ${found[0]} might fail with them`;
+  const users = await Promise.all(rollups.map((name, i) => additions[i] && whatNames(reads, name)));
+  const obstacleOf = (i: number) => {
+    if (published.includes(rollups[i])) return "a logical replica would stop at it";
+    return users[i] && `the ${users[i]} might fail with them`;
   };
   // A dump locks all tables, and the start must not wait for each.
   let lock: string | undefined;
   for (const [i, statements] of additions.entries()) {
     if (statements === undefined) continue;
-    let error = obstacleOf(rollups[i]) ?? lock;
+    let error = obstacleOf(i) ?? lock;
     try {
       if (error === undefined) await transactions.send([LIMIT_WAIT, ...statements], []);
     } catch (refusal) {

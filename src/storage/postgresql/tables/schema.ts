@@ -24,7 +24,7 @@ import {
 import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql.ts";
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
-import { markHeld, OWN_HELD_COLUMNS } from "./held_columns.ts";
+import { markHeld, OWN_HELD_COLUMNS, whatNames } from "./held_columns.ts";
 import { heldColumn, heldValues } from "../../tables/held.ts";
 import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
 import { ddl, dropColumn } from "../schema/ddl.ts";
@@ -128,20 +128,20 @@ export function createTable(name: string): Statement[] {
   ];
 }
 
-export function createRollup(table: IngestTable, rollup: Rollup): Statement[] {
+export function createRollup(table: IngestTable, rollup: Rollup, withHeld = true): Statement[] {
   const { name } = rollup;
   return [
-    ...createRollupTable(table, rollup),
+    ...createRollupTable(table, rollup, withHeld),
     ["DELETE FROM saguin_rollups WHERE name = $1", name],
     ["INSERT INTO saguin_rollups VALUES ($1, $2, 0)", name, definitionOf(table.name, rollup)],
   ];
 }
 
-function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
+function createRollupTable(table: IngestTable, rollup: Rollup, withHeld = true): Statement[] {
   const { by, values } = rollup;
   const wide = isWide(rollup);
   const stored = tableOfRollup(rollup);
-  const held = wide ? [] : heldValues(by, values);
+  const held = wide || !withHeld ? [] : heldValues(by, values);
   const figures = wide ? arraysOf(rollup).map(({ array }) => `${array} float8[]`) : [
     ...columnsOfValues(values),
     ...held.map((value) => columnSql(heldColumn(value), "REAL")),
@@ -324,7 +324,9 @@ export async function changesOf(runner: Runner, table: IngestTable): Promise<Sta
   if (there.size > 0) statements.push(...view);
   for (const [rollup, [stored], types] of rollups) {
     if (types.size === 0) {
-      statements.push(...createRollup(table, rollup));
+      // A user's function outlives a rollup that was dropped to be filled again.
+      const withHeld = await whatNames(runner, rollup.name) === undefined;
+      statements.push(...createRollup(table, rollup, withHeld));
     } else if (stored === undefined) throw mismatch(rollup.name, "it is no rollup");
     else if (stored[0] !== definitionOf(name, rollup)) {
       statements.push(...await changesOfValues(runner, table, rollup, stored[0]));
