@@ -38,8 +38,8 @@ export function otherFormatFault(start: Buffer, sample: readonly string[]): stri
   const [format, objects] = isWholeJson(first) && rest.length > 0
     ? ["JSON with one value a line (NDJSON)", ""]
     : ["JSON", ".[] | "];
-  return `it is ${format}; export the data as CSV instead, or convert it with your own keys in ` +
-    `(echo time,temp; jq -r '${objects}[.time, .temp] | @csv' FILE) > history.csv`;
+  return `it is ${format}; export the data as CSV instead, or convert it with your own topic and keys in ` +
+    `(echo time,topic,temp; jq -r '${objects}[.time, "your/topic", .temp] | @csv' FILE) > history.csv`;
 }
 
 function isWholeJson(line: string): boolean {

@@ -31,7 +31,7 @@ Deno.test("a workbook, a ZIP archive and JSON are named, with a way to CSV", asy
       [Buffer.from("d0cf11e0a1b11ae1".padEnd(1024, "0"), "hex"), /\(xls\)/],
       [Buffer.from('<?xml version="1.0"?>\n<Workbook/>'), /XML or HTML; if it is a workbook/],
       [zip({ "use.csv": `time,temp\n${NOON},1\n` }), /ZIP archive; unpack it/],
-      [json([reading]), /is JSON;.*jq -r '\.\[\] \| /],
+      [json([reading]), /is JSON;.*time,topic,temp; jq -r '\.\[\] \| \[\.time, "your\/topic", /],
       [json({ data: [reading] }, 2), /is JSON;/],
       [json(Array(40_000).fill(reading)), /is JSON;/],
       [json({ columns: ["a", "time", "temp", "b"], values: [[0, NOON, 1, 0]] }), /is JSON;/],
