@@ -19,7 +19,7 @@ let unstored: string[] = [];
 function storedPins(): string[] {
   // Several brokers may share an origin. Earlier versions stored pins without the path.
   const stored = storage()?.getItem(`pins${PAGE_PATH}`) ?? storage()?.getItem("pins");
-  return stored?.split("\n").filter(Boolean) ?? unstored;
+  return withChoices(stored?.split("\n").filter(Boolean) ?? unstored);
 }
 
 function storePins(pins: readonly string[], done: string): void {
@@ -33,6 +33,32 @@ function storePins(pins: readonly string[], done: string): void {
 function readPin(pin: string) {
   const query = new URLSearchParams(pin.slice(pin.indexOf("?") + 1));
   return { plot: plotIn(query), ...labelsIn(query) };
+}
+
+/**
+ * Earlier versions did not mark a kind that was picked by hand. But a guess has no `figure`, and is the
+ * same for pins that are otherwise equal.
+ */
+function withChoices(pins: readonly string[]): string[] {
+  const all = pins.map(readPin).map(({ plot, ...labels }) => (
+    { plot, labels, subject: linkTo({ ...plot, sources: plot.sources.map(withoutKind) }) }
+  ));
+  return all.map(({ plot, labels, subject }, n) => {
+    const alike = all.filter((other) => other.subject === subject);
+    const sources = plot.sources.map((source, i): PlotSource => {
+      const differs = alike.some(({ plot: { sources } }) =>
+        !sources[i].chosen && sources[i].kind && sources[i].kind !== source.kind
+      );
+      const isChosen = source.kind && !source.chosen && (source.figure || differs);
+      return isChosen ? { ...source, chosen: "1" } : source;
+    });
+    const isSame = sources.every((source, i) => source === plot.sources[i]);
+    return isSame ? pins[n] : linkTo({ ...plot, sources }, labels);
+  });
+}
+
+function withoutKind(source: PlotSource): PlotSource {
+  return { ...source, kind: undefined, figure: undefined, chosen: undefined };
 }
 
 function editPin(pin: string): void {
@@ -55,7 +81,7 @@ function editPin(pin: string): void {
 
 /** Returns the source with the kind that `values` gives it, if it gives one. */
 function asDescribed(source: PlotSource): PlotSource | undefined {
-  const free = { ...source, kind: undefined, figure: undefined };
+  const free = withoutKind(source);
   const described = withKind(free, knownValues(source));
   return described === free ? undefined : described;
 }
@@ -63,7 +89,9 @@ function asDescribed(source: PlotSource): PlotSource | undefined {
 /** A pin may have the kind that was guessed before its value was described. */
 function shownPlot(pin: string): Plot {
   const { plot } = readPin(pin);
-  const sources = plot.sources.map((source) => !source.chosen && asDescribed(source) || source);
+  const sources = plot.sources.map((source) =>
+    !source.chosen && asDescribed(source) || { ...source, chosen: undefined }
+  );
   return { ...plot, sources };
 }
 
@@ -77,10 +105,10 @@ function describePin(pin: string): void {
 export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
   const sources = plot.sources.map((source, i): PlotSource => {
-    const { kind, figure } = asDescribed(source) ?? source;
+    const described = asDescribed(source);
     const isChosen = source.kind !== undefined &&
-      (kind !== source.kind || figure !== source.figure);
-    return { ...source, kind: data[i]?.kind, chosen: isChosen ? "1" : undefined };
+      (described?.kind !== source.kind || described.figure !== source.figure);
+    return { ...isChosen ? { ...source, chosen: "1" } : withoutKind(source), kind: data[i]?.kind };
   });
   const pin = linkTo({ ...plot, sources }, labels);
   const pins = storedPins();
@@ -145,7 +173,7 @@ function showLink(pins: readonly string[]): void {
 /** Draws the browser's own pins, or those of a link that was opened. */
 export function pinnedPlots(): Content {
   const linked = place().query.getAll("pin").map((pin) => `#${pin.replaceAll("\n", "")}`);
-  const pins = linked.length > 0 ? [...new Set(linked)] : storedPins();
+  const pins = linked.length > 0 ? withChoices([...new Set(linked)]) : storedPins();
   const keep = () => {
     storePins([...storedPins(), ...linked], "The plots are pinned.");
     setQuery({ pin: undefined });

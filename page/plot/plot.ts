@@ -27,7 +27,7 @@ export type PlotSource = {
   readonly time?: "received_at";
   /** Without it, the kind is guessed. */
   readonly kind?: ValueKind;
-  /** Set in a pin whose kind the user has chosen against the described one. */
+  /** Set in a pin whose kind the user has chosen, so that no description replaces it. */
   readonly chosen?: "1";
   /** The figure that declares the kind of a counter. Without it, the meaning of zeros is guessed. */
   readonly figure?: IncreaseFigure;
