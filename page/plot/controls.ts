@@ -1,9 +1,11 @@
 // The buttons that choose a plot's field and time range.
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { localTime } from "../figures.ts";
+import type { TableRow } from "../open_table.ts";
 import { phone, place, setQuery, state } from "../state.ts";
 import { descriptionOf, knownValues, subjectOfTrace } from "./described.ts";
 import { DAY_MS, NO_LABELS, rangeIn, sourceIn, timesOf } from "./plot.ts";
+import { fieldOf } from "./watchers.ts";
 
 /** The time ranges that have a button. Each is a value of the query parameter `from`. */
 const RANGES = new Map([
@@ -59,11 +61,15 @@ export function rangeControls(): Content {
 /** The largest number of fields that get a button each. */
 const MOST_FIELD_BUTTONS = 6;
 
-/** Draws a button for each of the first `fields`, and a menu for the rest and for `others`. */
+/**
+ * Draws a button for each of the first `fields`, and a menu for the rest and for `others`.
+ * @param table in a topic's view, the table whose columns are among the fields
+ */
 export function fieldChoice(
   fields: readonly string[],
   chosen: string | null | undefined,
   others: readonly string[] = [],
+  table?: TableRow,
 ): Content {
   const choose = (field: string) =>
     setQuery({ field, line: undefined, kind: undefined, figure: undefined, ...NO_LABELS });
@@ -74,7 +80,9 @@ export function fieldChoice(
   const open = { ...sourceIn(query), source: view === "topics" ? "live" as const : undefined };
   const values = knownValues(open);
   const nameOf = (field: string) =>
-    values && descriptionOf(values, subjectOfTrace(values, { ...open, field })).name || field;
+    values &&
+      descriptionOf(values, subjectOfTrace(values, { ...open, field: fieldOf(table, field) }))
+        .name || field;
   return h(
     "div.ranges.fields",
     { role: "group", "aria-label": "Field" },

@@ -3,19 +3,23 @@ import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import {
   Descriptions,
   deviceNames,
+  isSameField,
   labelOf,
+  namingFields,
   sharedBy,
   shownNumber,
   shownText,
+  TAG_NAMES,
   type ValueDescription,
   type ValueEntry,
 } from "../../src/topics/descriptions.ts";
 import { intersection } from "../../src/topics/intersection.ts";
 import type { Payload } from "../figures.ts";
-import { isNumeric, type TableRow } from "../open_table.ts";
+import { isNumeric, selected, type TableRow } from "../open_table.ts";
 import { lastMessageRoute } from "../payload.ts";
-import { type Feed, feed, state } from "../state.ts";
+import { type Feed, feed, place, state } from "../state.ts";
 import type { PlotSource, ValueKind } from "./plot.ts";
+import { type RowNaming, rowNaming } from "./row_naming.ts";
 import {
   NO_STATE,
   type SourceData,
@@ -29,8 +33,8 @@ import { fieldOf, type PlottedTable, plottedTable, SELDOM } from "./watchers.ts"
 export interface KnownValues {
   readonly descriptions: Descriptions;
   readonly table?: PlottedTable;
-  /** True if the topic's last message is line protocol. */
-  readonly hasLines?: boolean;
+  /** Only a plot of payloads has it. */
+  readonly inRow?: RowNaming;
 }
 
 interface TopicValues {
@@ -50,30 +54,40 @@ export interface ValueSubject {
 const UNDESCRIBED: KnownValues = { descriptions: new Descriptions() };
 const known = new WeakMap<object, KnownValues>();
 
-/** Returns undefined until the broker has answered. If it refuses, the values stay raw. */
-export function knownValues(
-  { table: name = "", topic = "", source }: Omit<PlotSource, "field">,
-): KnownValues | undefined {
-  const remembered = <T extends object>(
-    { body, error }: Feed<T>,
-    read: (body: T) => KnownValues,
-  ) => {
-    if (!body) return error && UNDESCRIBED;
-    return known.get(body) ?? known.set(body, read(body)).get(body);
-  };
-  if (source === "channel" || source === "live") {
-    const route = lastMessageRoute(topic);
-    return remembered(
-      feed<TopicValues>(`values ${route}`, route, SELDOM),
-      ({ values, message }) => ({
-        descriptions: new Descriptions(values),
-        hasLines: /^[^\s{["]+ [^\s=]+=/.test(message?.payload ?? ""),
-      }),
-    );
-  }
+function remembered<T extends object>({ body, error }: Feed<T>, read: (body: T) => KnownValues) {
+  if (!body) return error && UNDESCRIBED;
+  return known.get(body) ?? known.set(body, read(body)).get(body);
+}
+
+function valuesOfTopic(topic: string): KnownValues | undefined {
+  const route = lastMessageRoute(topic);
+  const { view, query } = place();
+  // The topic's own view polls this anyway, and may have been opened before the first message.
+  const answer = view === "topics" && query.get("topic") === topic
+    ? feed<TopicValues>(`topic ${topic}`, route, { everyMs: 1_000 })
+    : feed<TopicValues>(`values ${route}`, route, SELDOM);
+  return remembered(answer, ({ values, message }) => ({
+    descriptions: new Descriptions(values),
+    inRow: rowNaming(message?.payload),
+  }));
+}
+
+function valuesOfTable(name: string): KnownValues | undefined {
   if (state.me.lacks.includes("/v1/operations/ingest")) return UNDESCRIBED;
   const { table, ...answer } = plottedTable(name);
   return remembered(answer, () => ({ descriptions: new Descriptions(table?.values), table }));
+}
+
+/** Returns undefined until the broker has answered. If it refuses, the values stay raw. */
+export function knownValues(
+  { table = "", topic = "", source }: Omit<PlotSource, "field">,
+): KnownValues | undefined {
+  if (source === "channel" || source === "live") return valuesOfTopic(topic);
+  const ofTable = valuesOfTable(table);
+  if (source === undefined || !state.me.messages) return ofTable;
+  // A field that the rows lack is read from the messages.
+  const ofTopic = valuesOfTopic(topic);
+  return ofTable && ofTopic && { ...ofTable, inRow: ofTopic.inRow };
 }
 
 /** Returns what a table stores of a filter. A Sparkplug sender goes by the topic of its data. */
@@ -90,25 +104,13 @@ export function topicsIn(table: TableRow | undefined, filter = "#"): string[] {
   return stored?.length ? stored : [filter];
 }
 
-/**
- * A table makes a row of each named item of a list, and of each line of line protocol. A field of the
- * whole payload, such as `values[Oven].v`, goes by what it is in such a row, so that Save keeps its entry.
- */
-function inRow(name: string, hasLines = false): { field: string; by?: string[] } {
-  const [, item, inner] = /\[(?!\d+\])([^\]]+)\]\.(.+)$/.exec(name) ?? [];
-  if (!hasLines || !name.includes(".")) {
-    return { field: inner ?? name, by: item ? [item] : undefined };
-  }
-  return { field: `fields.${inner ?? name.slice(name.indexOf(".") + 1)}`, by: item?.split(",") };
-}
-
 export function subjectOfTrace(
-  { table, hasLines }: KnownValues,
+  { table, inRow = rowNaming() }: KnownValues,
   { topic, is, field: column, source }: PlotSource,
   trace?: Trace,
 ): ValueSubject {
   if (source !== undefined) {
-    const { field, by } = inRow(column, hasLines);
+    const { field, by } = inRow(column);
     const parts = trace && trace.name !== topic ? trace.name.split("/") : [];
     // The name does not tell which of several numbers is the device's.
     const isClear = parts.length > 0 && parts.filter(isNumeric).length < 2;
@@ -128,25 +130,61 @@ export function subjectOfTrace(
   );
 }
 
+export function isInTopic(table: TableRow | undefined, column: string): boolean {
+  return column === "_topic" ||
+    !!table?.columns.some(({ name, level }) => level && name === column);
+}
+
+/** Returns the fields of the payload that the table's rollups and rules group by. */
+function groupedFields(table: PlottedTable | undefined): string[] {
+  return [...table?.rollups ?? [], ...table?.rules ?? []].flatMap(({ by }) => by ?? [])
+    .filter((by) => !isInTopic(table, by)).map((by) => fieldOf(table, by.replace(/^doc\./, "")));
+}
+
+/** Returns the column that tells the devices of a line apart, if rules or entries show that it has several. */
+export function sharedColumn(values: KnownValues, source: PlotSource): string | undefined {
+  const { table } = values;
+  if (!table || source.source || selected(table, source).items.length > 0) return undefined;
+  const guessed = entriesWithBy(values, source).length > 0 ? TAG_NAMES : [];
+  const hasKeys = table.columns.every(({ level }) => level);
+  return namingFields(groupedFields(table), guessed).flatMap((field) =>
+    hasKeys ? field : table.columns.find(({ path }) => path?.join(".") === field)?.name ?? []
+  ).find((column) => column !== source.field);
+}
+
+export function entriesWithBy(values: KnownValues, source: PlotSource): ValueEntry[] {
+  const { field, topics } = subjectOfTrace(values, source);
+  return values.descriptions.touching(topics)
+    .filter(({ by, path }) => by !== undefined && isSameField(path.join("."), field));
+}
+
+/** Gives each device a line if one has an entry of its own, unless the address chooses the lines. */
+export function withDevices(source: PlotSource, values: KnownValues): PlotSource {
+  const isSplit = source.by === undefined && entriesWithBy(values, source).length > 0;
+  return isSplit ? { ...source, by: sharedColumn(values, source) } : source;
+}
+
 /** @param cells the columns that tell the device from others, with its values in them */
 export function subjectOfCells(
-  table: TableRow | undefined,
+  table: PlottedTable | undefined,
   column: string,
   topic: string | undefined,
   cells: readonly (readonly [column: string, cell: unknown])[],
 ): ValueSubject {
-  const naming: [string, string][] = [];
+  const texts = new Map<string, string>();
   const levels = new Map<number, string>();
   for (const [name, cell] of cells) {
     if (cell === undefined || cell === null) continue;
     const level = table?.columns.find((each) => each.name === name)?.level;
-    if (level === undefined) naming.push([fieldOf(table, name), `${cell}`]);
+    if (level === undefined) texts.set(fieldOf(table, name.replace(/^doc\./, "")), `${cell}`);
     else levels.set(level - 1, `${cell}`);
   }
   // A rollup may know a topic only by its levels.
   const topics = topicsIn(table, topic).map((filter) =>
     filter.split("/").map((level, i) => level === "+" && levels.get(i) || level).join("/")
   );
+  const naming = namingFields(groupedFields(table), [...texts.keys()])
+    .flatMap((field) => [...texts].find(([each]) => isSameField(each, field))?.[1] ?? []);
   return {
     field: fieldOf(table, column),
     topics,

@@ -13,7 +13,14 @@ import { unusedName } from "../views/rule_name.ts";
 import { savedEntry } from "../views/saved_values.ts";
 import { SilenceChoice, whyNoSilence } from "../views/silence_offer.ts";
 import { offeredValues } from "../views/state_values.ts";
-import { type KnownValues, subjectOfCells, subjectOfTrace } from "./described.ts";
+import {
+  entriesWithBy,
+  isInTopic,
+  type KnownValues,
+  sharedColumn,
+  subjectOfCells,
+  subjectOfTrace,
+} from "./described.ts";
 import type { PlotSource } from "./plot.ts";
 import { NO_STATE, type SourceData, type Trace } from "./traces.ts";
 import { compareScopes, draftOf, fieldText, keysOf, type ValueDraft } from "./value_draft.ts";
@@ -22,6 +29,9 @@ import { SELDOM, watchersOf } from "./watchers.ts";
 
 /** A state with more values than this gets fields for its newest. */
 const MOST_LABELS = 12;
+
+/** A rule may list a hundred devices, which would hide the form. */
+const MOST_NAMED = 5;
 
 /** One line of a plot, or a source that has none. */
 export interface DescribedLine {
@@ -41,12 +51,9 @@ export class EditedValue {
   readonly names: readonly string[];
   /** The filter of the route that stores the topic. */
   readonly route: string | undefined;
-  /** The entries that cover the line, with the most specific first. */
-  readonly entries: readonly ValueEntry[];
   readonly draft: ValueDraft;
   readonly silence = new SilenceChoice();
-  /** The line as the source of a plot of its own. */
-  readonly source: PlotSource;
+  readonly #source: PlotSource;
 
   constructor(readonly line: DescribedLine, readonly values: KnownValues) {
     const { data, trace } = line;
@@ -56,15 +63,58 @@ export class EditedValue {
       .flatMap((each) => subjectOfTrace(values, source, each).by ?? []);
     const by = names.find((name) => !ofOthers.includes(name)) ?? names.at(0);
     [this.topic, this.field, this.names] = [topic, field, names];
-    this.source = { ...source, topic, is: by };
+    this.#source = { ...source, topic, by: sharedColumn(values, source) ?? source.by, is: by };
     this.route = values.table?.filters.find((filter) => covers(filter, topic));
-    this.entries = values.descriptions.of(topic, field, names);
-    const own = this.entries.at(0);
+    const entries = values.descriptions.of(topic, field, names);
+    const own = entries.at(0);
     const states = (trace?.raw?.changes ?? []).map(([, state]) => state).reverse();
     const seen = [...new Set(states)].filter((state) => state !== NO_STATE).slice(0, MOST_LABELS);
     // A saved entry is changed in place. One of the configuration needs a more specific one.
     const scope = own && isSaved(own) ? own : { topic, by };
-    this.draft = draftOf(scope, this.entries, offeredValues(seen));
+    this.draft = draftOf(scope, entries, offeredValues(seen));
+  }
+
+  /** The names of the line's device, or else that of the device which the user has chosen from it. */
+  get #meant(): readonly string[] {
+    const { names, draft: { by } } = this;
+    return names.length > 0 || by === undefined ? names : [by];
+  }
+
+  /** The line as the source of a plot of its own. */
+  get source(): PlotSource {
+    return { ...this.#source, is: this.#source.is ?? this.draft.by };
+  }
+
+  /** The entries that cover the line, with the most specific first. */
+  get entries(): readonly ValueEntry[] {
+    return this.values.descriptions.of(this.topic, this.field, this.#meant);
+  }
+
+  /** The devices that rules and entries name, if the line does not tell its devices apart. */
+  get #listed(): string[] {
+    if (this.names.length > 0) return [];
+    const source = this.#source;
+    const ofRules = watchersOf(source).flatMap(({ by = "", devices = [] }) =>
+      isInTopic(this.values.table, by) ? [] : devices
+    );
+    return [...new Set([...ofRules, ...entriesWithBy(this.values, source).map(({ by }) => by!)])];
+  }
+
+  /** The texts that the entry's `by` may have. */
+  get choices(): readonly string[] {
+    if (this.names.length > 0) return this.names;
+    const heard = this.#lastValues(this.topic).flatMap(({ by }) => by.slice(0, 1));
+    return [...new Set([...this.#meant, ...this.#listed, ...heard])];
+  }
+
+  /** The last raw value of the line, or of the device that the user has chosen from it. */
+  get lastValue(): string | number | undefined {
+    const { names, draft, line: { trace } } = this;
+    if (names.length === 0 && draft.by !== undefined) {
+      return this.#lastValues(this.topic).find(({ by }) => by.includes(draft.by!))?.raw;
+    }
+    return trace?.raw?.changes.findLast(([, state]) => state !== NO_STATE)?.[1] ??
+      trace?.raw?.points.findLast(({ count }) => count > 0)?.last;
   }
 
   get keys(): SavedValue {
@@ -89,39 +139,58 @@ export class EditedValue {
       : undefined;
   }
 
-  /** Says why the plot would not change, if it would not. */
+  /** Says if the entry would miss the line, or take in devices that the user may not see in it. */
   get doubt(): string | undefined {
     const { draft, topic, entries } = this;
     const own = describedTopic(draft.topic);
     if (filterFault(own) !== undefined) return undefined;
     if (!intersects(own, describedTopic(topic))) return `This filter does not match ${topic}.`;
     const winner = entries.find((entry) => compareScopes(entry, draft) < 0);
-    return winner &&
-      `The more specific entry for ${
+    if (winner) {
+      return `The more specific entry for ${
         winner.by ? `${winner.by} on ` : ""
       }${winner.topic} still wins there.`;
+    }
+    const covered = this.#listed.filter((name) => !draft.by && this.#describes(topic, [name]));
+    if (covered.length === 0) return undefined;
+    const more = covered.length > MOST_NAMED ? " and others" : "";
+    return `Several devices share this topic, and the entry would also cover ${
+      covered.slice(0, MOST_NAMED).join(", ")
+    }${more}.`;
+  }
+
+  #describes(topic: string, by: readonly string[]): boolean {
+    const { draft, values: { descriptions }, field } = this;
+    return (draft.by === undefined || by.includes(draft.by)) &&
+      descriptions.of(topic, field, by).every((entry) => compareScopes(entry, draft) >= 0);
+  }
+
+  #lastValues(filter: string) {
+    const { values: { table }, source } = this;
+    if (!table || source.source || filterFault(filter)) return [];
+    const wide = selected(table, { ...source, topic: filter, is: undefined });
+    const route = devicesQuery(wide, { has: source.field });
+    return (feed<DeviceAnswer>(`described ${route}`, route, SELDOM).body?.rows ?? []).flatMap(
+      (row) => {
+        const cells = wide.items.map((item) => [item, row[item]] as const);
+        const { topics: [topic], by = [] } = subjectOfCells(
+          table,
+          source.field,
+          `${row._topic}`,
+          cells,
+        );
+        const raw = row[source.field];
+        return raw === null ? [] : { topic, by, raw };
+      },
+    );
   }
 
   /** Returns the last values of the table's other devices that the entry would describe. */
   others(): OtherValue[] {
-    const { draft, values: { table, descriptions }, source, field, names } = this;
-    if (!table || source.source || filterFault(draft.topic)) return [];
-    const wide = selected(table, { ...source, topic: draft.topic, is: undefined });
-    const route = devicesQuery(wide, { has: source.field });
-    return (feed<DeviceAnswer>("described", route, SELDOM).body?.rows ?? []).flatMap((row) => {
-      const cells = wide.items.map((item) => [item, row[item]] as const);
-      const { topics: [topic], by = [] } = subjectOfCells(
-        table,
-        source.field,
-        `${row._topic}`,
-        cells,
-      );
+    return this.#lastValues(this.draft.topic).flatMap(({ topic, by, raw }) => {
       const isOther = describedTopic(topic) !== describedTopic(this.topic) ||
-        `${by}` !== `${names}`;
-      const isCovered = (draft.by === undefined || by.includes(draft.by)) &&
-        descriptions.of(topic, field, by).every((entry) => compareScopes(entry, draft) >= 0);
-      const raw = row[source.field];
-      return isOther && isCovered && raw !== null
+        `${by}` !== `${this.#meant}`;
+      return isOther && this.#describes(topic, by)
         ? [[[topic, ...by].join(" · "), raw] as const]
         : [];
     });
@@ -134,15 +203,16 @@ export class EditedValue {
       rule.is_silence && rule.column !== undefined
     );
     if (!table || source.source || isWatched || (lowest + highest).trim() === "") return undefined;
-    const { items } = selected(table, source);
-    const column = items.find((item) =>
-      `${line.trace?.rows?.[`${item}.eq`]}` === (by ?? source.is)
-    );
+    // A rule ignores rows without its `by`, and a line that is not split may have such rows.
+    const { items } = selected(table, source.is === undefined ? line.source : source);
+    const column =
+      items.find((item) => `${line.trace?.rows?.[`${item}.eq`]}` === (by ?? source.is)) ??
+        items.at(0);
     return {
       name: unusedName(source.field, "silent"),
       rule: {
-        ...{ table: table.table, topic, by: column ?? items[0] },
-        devices: by === undefined ? undefined : [by],
+        ...{ table: table.table, topic, by: column },
+        devices: by === undefined || column === undefined ? undefined : [by],
         value: source.field,
         repeat_interval: "12h",
       },

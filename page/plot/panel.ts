@@ -1,5 +1,10 @@
 // Draws a plot. Sources that can share an axis get one chart, and the others stand below it.
-import { shownNumber, type ValueDescription } from "../../src/topics/descriptions.ts";
+import {
+  labelOf,
+  rawNumber,
+  shownNumber,
+  type ValueDescription,
+} from "../../src/topics/descriptions.ts";
 import { chart, MOST_LINES } from "../chart.ts";
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
@@ -16,6 +21,7 @@ import {
   knownValues,
   subjectOfTrace,
   unitOf,
+  withDevices,
   withKind,
 } from "./described.ts";
 import { linesPicture } from "./lines.ts";
@@ -39,7 +45,7 @@ export function sourceFeed(
 ): Feed<SourceData> {
   const values = knownValues(sources[index]);
   if (values === undefined) return {};
-  const source = withKind(sources[index], values);
+  const source = withKind(withDevices(sources[index], values), values);
   const range = { from, to, per };
   const read = source.source ? TOPIC_READERS[source.source] : fromColumn;
   const { body, ...rest } = computed<TableData>(
@@ -75,6 +81,14 @@ function sharesAxis(a: SourceData, b: SourceData): boolean {
 
 const nameOf = (data: SourceData) => describedName(data) ?? data.field;
 
+/** A line goes by its described name, if that tells it from the others. */
+function labelOfLine({ traces }: SourceData, name: string): string {
+  const own = traces.find((trace) => trace.name === name)?.description?.name;
+  const alike = traces.filter(({ description }) => description?.name === own).length;
+  if (own === undefined || alike === traces.length) return name;
+  return alike === 1 ? own : `${name} ${own}`;
+}
+
 /** Lists the lines of one chart. If they are too many, the sources take turns in getting one. */
 function linesOf(sources: readonly SourceLines[], hasOthers: boolean): PlotLine[] {
   const all = sources.flatMap((each) => {
@@ -86,7 +100,7 @@ function linesOf(sources: readonly SourceLines[], hasOthers: boolean): PlotLine[
     return names.map((name) => ({
       ...each,
       name,
-      label: isAlike ? name : `${name} ${field}`,
+      label: labelOfLine(each.data, name) + (isAlike ? "" : ` ${field}`),
       turn: shown.indexOf(name),
     }));
   });
@@ -205,9 +219,13 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
     const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
     if (!shown) return "–";
     const unit = unitOf(shown.trace, units[line.index]);
-    const format: typeof inLegend = isLarge
+    const asNumber: typeof inLegend = isLarge
       ? (value, decimals) => withUnit(digits(value, decimals), unit)
       : briefFormat(shown, unit);
+    const about = shown.trace.description;
+    const format: typeof inLegend = (value, decimals) =>
+      line.data.kind === "measurement" && typeof value === "number" &&
+        labelOf(about, rawNumber(about, value)) || asNumber(value, decimals);
     const text = picture.reading(shown, at, format);
     const invalid = plot.to === undefined && at === undefined && invalidMark(shown);
     if (invalid) return invalid;

@@ -90,7 +90,7 @@ function silenceFields(edited: EditedValue): Content {
   ];
 }
 
-function scopeFields({ draft, topic, route, names, doubt }: EditedValue): Content {
+function scopeFields({ draft, topic, route, choices, doubt }: EditedValue): Content {
   const preset = (label: string, filter: string) => {
     const onclick = () => {
       draft.topic = filter;
@@ -99,7 +99,7 @@ function scopeFields({ draft, topic, route, names, doubt }: EditedValue): Conten
     const pressed = String(draft.topic === filter);
     return h("button", { key: label, type: "button", "aria-pressed": pressed, onclick }, label);
   };
-  const devices = [...names.map((name) => [name, `only ${name}`]), ["", "every device or tag"]];
+  const devices = [...choices.map((name) => [name, `only ${name}`]), ["", "every device or tag"]];
   return [
     field(draft, "topic", "On this topic; + stands for any level"),
     route !== undefined && route !== topic &&
@@ -109,7 +109,7 @@ function scopeFields({ draft, topic, route, names, doubt }: EditedValue): Conten
       preset("This topic", topic),
       preset("All of its route", route),
     ),
-    names.length > 0 &&
+    choices.length > 0 &&
     menu("For", "by", draft.by ?? "", devices, (name) => draft.by = name || undefined),
     doubt && h("p.warn", { key: "doubt" }, doubt),
   ];
@@ -145,7 +145,7 @@ function editValue(
       ],
       summary: fault
         ? h("p", { key: "preview", id: "value-preview", role: "status" }, fault)
-        : valuePreview(descriptionIn(draft), source, line.trace?.raw, edited.others()),
+        : valuePreview(descriptionIn(draft), source, edited.lastValue, edited.others()),
       isIncomplete: fault !== undefined,
       beside: [beside, saved && h("button", { type: "button", onclick: remove }, "Remove")],
       edit: { change: "set-value", value: keys },

@@ -4,7 +4,6 @@ import { type Content, h } from "../dom.ts";
 import { inHeadline } from "../figures.ts";
 import { shownState } from "./described.ts";
 import type { PlotSource } from "./plot.ts";
-import { NO_STATE, type Trace } from "./traces.ts";
 import { type Watcher, watchersOf } from "./watchers.ts";
 
 /** Further limits are folded, so that the preview leaves room for the form on a phone. */
@@ -24,9 +23,7 @@ function isImplausible(
   return raw < (lowest ?? raw) || raw > (highest ?? raw);
 }
 
-function lastValue(about: ValueDescription, trace: Trace | undefined): Content {
-  const raw = trace?.changes.findLast(([, state]) => state !== NO_STATE)?.[1] ??
-    trace?.points.findLast(({ count }) => count > 0)?.last;
+function lastValue(about: ValueDescription, raw: string | number | undefined): Content {
   return raw !== undefined && h(
     "p",
     null,
@@ -71,11 +68,11 @@ function otherValues(about: ValueDescription, others: readonly OtherValue[]): Co
   );
 }
 
-/** @param trace has the raw values */
+/** @param last the last value, as it was sent */
 export function valuePreview(
   about: ValueDescription,
   source: PlotSource,
-  trace: Trace | undefined,
+  last: string | number | undefined,
   others: readonly OtherValue[],
 ): Content {
   const limits = watchersOf(source).flatMap((rule) => limitLines(about, rule));
@@ -83,7 +80,7 @@ export function valuePreview(
   return h(
     "div",
     { key: "preview", id: "value-preview", role: "status" },
-    lastValue(about, trace),
+    lastValue(about, last),
     otherValues(about, others),
     limits.slice(0, MOST_LIMITS),
     more.length > 0 && h("details", null, h("summary", null, `${more.length} more`), more),

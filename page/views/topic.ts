@@ -322,7 +322,7 @@ function tablePlot(last: Topic, open: OpenTable, chosen: PlotSource): TopicHisto
   const choice = fieldChoice([...found.fields, ...own].sort(measuredFirst), column ?? wanted, [
     ...others,
     ...ownTexts,
-  ]);
+  ], open);
   const path = column === undefined
     ? wanted
     : open.columns.find(({ name }) => name === column)?.path?.join(".");

@@ -56,18 +56,36 @@ export function describedTopic(topicOrFilter: string): string {
   return topicOrFilter.replace(/^((?:spBv1\.0|\+)\/[^/]*\/[ND])BIRTH\//, "$1DATA/");
 }
 
+/** Where Kepware, SenML and `each` name a tag, whether or not a column reads it. */
+export const TAG_NAMES = ["id", "n", "_key"];
+
+const isChannel = (field: string) => /channel|^bus$/i.test(field);
+
+/**
+ * Returns the fields in which an entry's `by` is sought, with the likeliest first. A reading may equal a
+ * device's name, so other fields count only if the table does not say which ones name a device.
+ * @param grouped the fields that the table's rollups group by, and then those of its rules
+ * @param others further fields that may hold a name
+ */
+export function namingFields(grouped: readonly string[], others: readonly string[]): string[] {
+  const rank = (field: string) => TAG_NAMES.includes(field) ? 0 : isChannel(field) ? 2 : 1;
+  const ranked = (fields: readonly string[]) => fields.toSorted((a, b) => rank(a) - rank(b));
+  // A tag of line protocol is never a reading, and a channel alone may have several devices.
+  const isName = (field: string) =>
+    grouped.length === 0 || field.startsWith("tags.") || field === "id" && grouped.every(isChannel);
+  return [...new Set([...ranked(grouped), ...ranked(others.filter(isName))])];
+}
+
 /** Numbers up to this recur in several fields of a row, as in rtl_433's `id` and `channel`. */
 const LARGEST_CHANNEL = 16;
 
 /**
- * Returns the texts among a row's naming fields that an entry's `by` can mean. A small number is a name
- * only in the likeliest field that has a number.
+ * Returns the texts that an entry's `by` can mean. A small number is a name only if no number precedes it.
+ * @param texts what a row has in its `namingFields`
  */
-export function deviceNames(fields: readonly (readonly [field: string, text: string])[]): string[] {
-  const rank = (field: string) =>
-    /^(id|n|_key)$/.test(field) ? 0 : /channel|^bus$/i.test(field) ? 2 : 1;
+export function deviceNames(texts: readonly string[]): string[] {
   const { numbers = [], words = [] } = Object.groupBy(
-    fields.toSorted(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1)).map(([, text]) => text),
+    texts,
     (text) => /^\d+$/.test(text) ? "numbers" : "words",
   );
   return [...numbers.filter((text, i) => i === 0 || Number(text) > LARGEST_CHANNEL), ...words];

@@ -189,3 +189,28 @@ Deno.test("N110 a number in by means the device's id, and not another device's c
     assert.deepEqual(movedOf(own, row), { t: 20 }, `${by}`);
   }
 });
+
+Deno.test("N110 only the columns that rollups and rules group by name a device, if there are any", () => {
+  const columns = "columns: {t: REAL, sensor: INTEGER, hum: TEXT, n: REAL, tags.room: TEXT}";
+  const values = "{topic: '#', field: t, by: 42, plausible: [-30, 0]}, " +
+    "{topic: '#', field: t, by: attic, plausible: [-30, 0]}";
+  for (
+    const ranges of [
+      rangesOf(values, `${columns}, rollups: [{table: r, by: [sensor], values: [t]}]`),
+      rangesOf(values, columns, "alerts: {rules: {r: {table: t, by: sensor, value: t, above: 0}}}"),
+    ]
+  ) {
+    assert.equal(movedOf(ranges, { sensor: 7, hum: "42", n: 42, id: 42, t: 60 }), undefined);
+    assert.deepEqual(movedOf(ranges, { sensor: 42, hum: "41", t: 60 }), { t: 60 });
+    assert.deepEqual(movedOf(ranges, { sensor: 7, tags: { room: "attic" }, t: 60 }), { t: 60 });
+  }
+});
+
+Deno.test("N110 a small number in by means the first column of the rollup", () => {
+  const ranges = rangesOf(
+    "{topic: '#', field: t, by: 5, plausible: [0, 10]}",
+    "columns: {register: INTEGER, slave: INTEGER, t: REAL}, rollups: [{table: r, by: [slave, register], values: [t]}]",
+  );
+  assert.deepEqual(movedOf(ranges, { slave: 5, register: 100, t: 20 }), { t: 20 });
+  assert.equal(movedOf(ranges, { slave: 100, register: 5, t: 20 }), undefined);
+});

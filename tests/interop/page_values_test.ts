@@ -24,6 +24,17 @@ ingest:
       table: radio
       columns: {channel: INTEGER, id: INTEGER, t: REAL}
       rollups: [{table: radio_hourly, by: [_topic, channel, id], values: [t]}]
+    - filter: modbus
+      table: modbus
+      columns: {register: INTEGER, slave: INTEGER, note: TEXT, t: REAL}
+      rollups: [{table: modbus_hourly, by: [_topic, slave, register], values: [t]}]
+    - {filter: rtl_433/+/events, table: heard}
+    - {filter: telegraf/#, table: air, payload: influx, columns: {tags.room: TEXT, fields.temp: REAL}}
+    - {filter: plugs/+, table: plugs, columns: {power: {type: REAL, from: switch.apower}}}
+    - {filter: meters/+, table: meters, columns: {v: REAL}}
+alerts:
+  rules:
+    freezer: {table: heard, by: id, devices: [42], value: f, above: 10}
 `;
 
 Deno.test("the pencil at a plot describes its value", async (t) => {
@@ -62,6 +73,11 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
   };
   const saved = async () => JSON.parse((await hour.ask(operator, "/v1/operations/edits")).slice(4));
   const told = () => receiver.posts.map(({ body }) => JSON.parse(String(body)));
+  const describe = async (value, change = "set-value") => {
+    await hour.ask(operator, "/v1/operations/edits", "POST", { change, value });
+    await browser.evaluate("document.body.dataset.old = ''; location.reload()");
+    await browser.until("body:not([data-old])", ".");
+  };
   const energy = "shellies/sauna/energy";
 
   await t.step("watt-minutes become kWh, for all of the route", async () => {
@@ -109,7 +125,7 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
     await browser.evaluate("scrollTo(0, 0)");
     await browser.screenshot(`${SHOTS}values-alert.png`, 700);
     await saveAlert();
-    assert.equal((await saved()).rules[0].rule.above, "120000");
+    assert.equal((await saved()).rules.at(-1).rule.above, "120000");
     await send(energy, 120_000, 120_001);
     await until("the alert", () => told().length > 0);
     assert.deepEqual(told().map(({ value }) => value), [120_001]);
@@ -237,6 +253,11 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
       const [topic, payload, field] of [
         ["kepware/line", JSON.stringify(tags), "values[A].v"],
         ["influx/hall", "air,room=a temp=101\nair,room=b temp=101", "air[a].temp"],
+        [
+          "lora/tank",
+          '[{"bn":"urn:a:","n":"hum","v":101},{"n":"temp","v":101}]',
+          "payload[temp].v",
+        ],
       ]
     ) {
       await hour.publish(device, topic, payload, true);
@@ -250,6 +271,82 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
       await open("topics", { topic });
       await browser.until("#plot:has(#add-alert) .legend", "^(?=[^]*10.1 °C)(?=[^]*101)");
     }
+  });
+
+  await t.step("by means the same column as in storage", async () => {
+    await send(
+      "modbus",
+      { slave: 5, register: 100, note: "a", t: 215 },
+      { slave: 6, register: 5, note: "5", t: 330 },
+    );
+    await open("tables", { table: "modbus", field: "t" });
+    await describe({ topic: "modbus", field: "t", by: "5", unit: "°C", scale: "0.1" });
+    await browser.until("#last-list", "^(?=[^]*21.5 °C)(?=[^]*330)");
+    await open("tables", { table: "modbus", field: "t", by: "note" });
+    await browser.until("#last-list", "modbus · 5(?! ·).*330");
+  });
+
+  await t.step("a rule's by tells that a line has several devices", async () => {
+    const topic = "rtl_433/pi/events";
+    await send(topic, { id: 9001, f: 70.5 }, { id: 42, f: 5.5 });
+    await open("topics", { topic, field: "f" });
+    await browser.until("#plot .reading", "^5.5");
+    await browser.click("#describe");
+    await fill({ name: "Room", unit: "°F", lowest: "40", highest: "100" });
+    await browser.until("dialog .warn", "would also cover 42");
+    await browser.until("#value-preview", "42, which reads 5.5 °F. The next like that would not");
+    await browser.choose("dialog [name=by]", "9001");
+    await browser.until("#value-preview", "^The last value, 70.5, reads 70.5 °F.$");
+    await save("The description is saved");
+    await browser.until("#plot .legend", "^425.5Room70.5 °F$");
+    await describe({ topic: "rtl_433/+/events", field: "f", by: "42", labels: { 5.5: "cold" } });
+    await browser.until("#plot .legend", "^42coldRoom70.5 °F$");
+  });
+
+  await t.step("a stored line of line protocol goes by the field of its row", async () => {
+    const topic = "telegraf/pi";
+    await hour.publish(device, topic, "air,room=attic temp=305i\nair,room=cellar temp=14.5");
+    await open("topics", { topic, field: "air[attic].temp" });
+    await describe({ topic: "telegraf/#", field: "fields.temp", by: "attic", scale: "0.1" });
+    await browser.until("#plot .reading", "^30.5");
+    await open("topics", { topic, field: "air[cellar].temp" });
+    await browser.until("#plot .reading", "^14.5");
+    await browser.click("#describe");
+    await fill({ unit: "K" });
+    await save("The description is saved");
+    const entry = { topic, field: "fields.temp", by: "cellar", unit: "K" };
+    assert.deepEqual((await saved()).values.at(-1), entry);
+  });
+
+  await t.step("a column's button has its value's name under Topics too", async () => {
+    await send("plugs/a", { switch: { apower: 12.5 } });
+    await open("topics", { topic: "plugs/a" });
+    await describe({ topic: "plugs/+", field: "switch.apower", name: "Plug" });
+    await browser.until("#plot [aria-label=Field]", "^Plug$");
+  });
+
+  await t.step("a pin keeps a kind that was picked by hand", async () => {
+    const value = { topic: "meters/+", field: "v" };
+    const kinds = async (...expected) => {
+      await browser.go(`${url}#overview`);
+      for (const [i, kind] of expected.entries()) {
+        await browser.until(`.pin:nth-child(${i + 1}) [data-kind=${kind}]`, ".");
+      }
+    };
+    await send("meters/a", { v: 3.5 }, { v: 9.5 }, { v: 4.5 });
+    const old = ["kind=measurement", "kind=sum", "kind=measurement&from=-1h"]
+      .map((rest) => `#tables?table=meters&field=v&${rest}`);
+    await browser.evaluate(
+      `localStorage.clear(); localStorage.setItem("pins", ${JSON.stringify(old.join("\n"))})`,
+    );
+    await open("tables", { table: "meters", field: "v", kind: "sum", from: "-24h" });
+    await browser.click("#plot:has([data-kind=sum]) :text-is('Pin')");
+    await describe({ ...value, kind: "counter" });
+    await kinds("measurement", "sum", "counter", "sum");
+    await open("tables", { table: "meters", field: "v", kind: "sum", from: "-30d" });
+    await browser.click("#plot:has([data-kind=sum]) :text-is('Pin')");
+    await describe(value, "remove-value");
+    await browser.until("#plot:has([data-kind=sum]) .tools", "Unpin");
   });
 
   for (const [table, field] of [["probes", "temp"], ["bare", undefined]]) {

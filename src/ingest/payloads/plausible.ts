@@ -14,19 +14,20 @@ import {
   Descriptions,
   deviceNames,
   isSameField,
+  namingFields,
+  TAG_NAMES,
   type ValueEntry,
 } from "../../topics/descriptions.ts";
 import { INVALID, withValuesMoved } from "./invalid_values.ts";
 import { sourceAt, sparedPaths } from "./valid_if.ts";
-
-/** Where Kepware, SenML and `each` name a tag, whether or not a column reads it. */
-const TAG_NAMES = [["id"], ["n"], ["_key"]];
 
 /** These order the messages of a Sparkplug node. */
 const SPARKPLUG_ORDER = [["timestamp"], ["seq"], ["metrics", "bdSeq"]];
 
 const pathsOf = (sources: readonly (ColumnSource | undefined)[]) =>
   sources.flatMap((source) => source && "path" in source ? [source.path] : []);
+
+const fieldAt = (path: DocumentPath) => path.join(".");
 
 const isWithin = (path: DocumentPath, outer: DocumentPath) =>
   outer.every((step, i) => step === path[i]);
@@ -39,13 +40,9 @@ interface RangedField {
 export class PlausibleRanges {
   readonly #descriptions: Descriptions;
 
-  /**
-   * @param grouping where the table's rollups and rules find the name of a row's device or tag
-   * @param naming where else a row may have that name
-   */
+  /** @param naming where a row has the name of its device or tag, with the likeliest place first */
   private constructor(
     private readonly fields: ReadonlyMap<ValueEntry, RangedField>,
-    private readonly grouping: readonly DocumentPath[],
     private readonly naming: readonly DocumentPath[],
   ) {
     this.#descriptions = new Descriptions([...fields.keys()]);
@@ -62,7 +59,9 @@ export class PlausibleRanges {
     const pathsWhere = (isMeant: (column: Column) => boolean | undefined) =>
       pathsOf(columns.filter(isMeant).map(({ source }) => source));
     const grouping = [
-      ...pathsWhere(({ name }) => table.rollups?.some(({ by }) => by.includes(name))),
+      ...(table.rollups ?? []).flatMap(({ by }) => by).flatMap((each) =>
+        pathsWhere(({ name }) => name === each)
+      ),
       ...pathsOf(rules.map(({ by }) => by)),
     ];
     const spared = [
@@ -79,17 +78,22 @@ export class PlausibleRanges {
     const fields = new Map<ValueEntry, RangedField>();
     for (const entry of entries) {
       // The page takes `ENERGY_Power` for the column's `ENERGY.Power` too.
-      const alike = read.filter((path) => isSameField(path.join("."), entry.path.join(".")));
+      const alike = read.filter((path) => isSameField(fieldAt(path), fieldAt(entry.path)));
       const path = alike.find((it) => isWithin(it, entry.path)) ?? alike[0] ?? entry.path;
       if (!own.has(entry) || spared.some((outer) => isWithin(path, outer))) continue;
       const decimalComma = withComma.some((other) => isWithin(path, other));
       fields.set(entry, { id: JSON.stringify(path), source: { path, decimalComma } });
     }
     if (fields.size === 0 || route.payload === "binary") return undefined;
-    const naming = pathsWhere(({ name, type }) =>
-      type === "TEXT" || type !== "TIMESTAMP" && table.unique?.includes(name)
-    );
-    return new PlausibleRanges(fields, grouping, [...naming, ...TAG_NAMES]);
+    const others = [
+      ...pathsWhere(({ name, type }) =>
+        type === "TEXT" || type !== "TIMESTAMP" && table.unique?.includes(name)
+      ),
+      ...TAG_NAMES.map((name) => [name]),
+    ];
+    const naming = namingFields(grouping.map(fieldAt), others.map(fieldAt))
+      .map((field) => [...grouping, ...others].find((path) => fieldAt(path) === field)!);
+    return new PlausibleRanges(fields, naming);
   }
 
   /** Returns the test for the rows of a topic, or undefined if it has no range. */
@@ -123,14 +127,11 @@ export class PlausibleRanges {
   /** A TEXT column beside the one of numbers has the value itself, which names nothing. */
   #isOfDevice(by: string | undefined, path: DocumentPath, row: RowValues): boolean {
     if (by === undefined) return true;
-    const namesAt = (paths: readonly DocumentPath[]) =>
-      deviceNames(paths.flatMap((each) => {
-        const text = isWithin(path, each) ? null : row.text(sourceAt(each));
-        return typeof text === "string" ? [[each.join("."), text] as const] : [];
-      }));
-    return [this.grouping, [...this.grouping, ...this.naming]].some((paths) =>
-      namesAt(paths).includes(by)
-    );
+    const texts = this.naming.flatMap((each) => {
+      const text = isWithin(path, each) ? null : row.text(sourceAt(each));
+      return typeof text === "string" ? text : [];
+    });
+    return deviceNames(texts).includes(by);
   }
 }
 
