@@ -18,10 +18,6 @@ const USUAL_SHARE = 0.9;
 const REST_SHARE = 0.02;
 /** A thermometer passes near zero too, so a device that has never come back from there must be nearer. */
 const OFF_SHARE = 0.01;
-/** A base load is more than this share of the peak, and a standby usually less. */
-const FLICKER_SHARE = 0.002;
-/** A device that has come back from more silences at rest is silent by habit. */
-const MOST_OUTAGES = 2;
 /** The lowest value may be a standby if it is no more than this share of the peak. */
 const STANDBY_SHARE = 0.25;
 /** A heater may run for so long without a report. */
@@ -29,6 +25,12 @@ const LONGEST_RUN_MS = 6 * HOUR_MS;
 
 /** A sampled sensor's pauses differ by less than this factor, even if it loses some messages. */
 const SAMPLED_SPREAD = 2.5;
+/** A sampled sensor reports for longer than a machine's run, and is seldom silent at rest. */
+const SAMPLED = { shortestMs: 6 * HOUR_MS, mostRestShare: 0.2 };
+/** It also goes on reporting within this share of its peak from the value at which it is silent. */
+const LOW_SHARE = 0.1;
+/** The pauses between bursts differ by less than this factor. */
+const BURST_SPREAD = 1.1;
 /** A radio sensor repeats each reading within this time. */
 const LONGEST_REPEAT_MS = 2_000;
 
@@ -112,13 +114,15 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   const rests = (value: number) =>
     Math.abs(value) <= (hasRested ? REST_SHARE * peak : OFF_SHARE * peakInScale) ||
     hasStandby && isNear(value, lowest);
-  // A meter that goes on reporting at its base load does not fall silent because of that load. A plug may
-  // report a flickering standby for a while, though.
-  const maySample = isEven && ended.filter(({ value }) => rests(value)).length <= MOST_OUTAGES;
-  const oftenMs = Math.max(HOUR_MS, sampledMs(points, usualMs, Infinity) / 3);
-  const isSampled = (size: number) =>
-    maySample && (size === 0 || size > FLICKER_SHARE * peakInScale) &&
-    sampledMs(points, usualMs, 1.5 * size) > oftenMs;
+  // A sensor that reports around the clock does not fall silent because its value is low.
+  const reportedMs = sampledMs(points, usualMs, Infinity);
+  const restedMs = ended.reduce(
+    (sum, { value, from, to }) => sum + (rests(value) ? to - from : 0),
+    0,
+  );
+  const isSampled = (value: number) =>
+    isEven && reportedMs > SAMPLED.shortestMs && restedMs < SAMPLED.mostRestShare * reportedMs &&
+    sampledMs(points, usualMs, Math.abs(value) + LOW_SHARE * peakInScale) > HOUR_MS / 2;
 
   // One silence that ends at rest may be a power cut. Several are the way in which the device runs,
   // and so is that of a device with hardly any readings.
@@ -133,7 +137,10 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   const others =
     ended.filter(({ value, next }) => !rests(value) && !(rests(next!.min) && rests(next!.max)))
       .length;
-  const sendsBursts = others > 2 && others > ended.length / 3;
+  const lengths = ended.map(({ from, to }) => to - from).sort((a, b) => a - b);
+  const quarter = Math.floor(lengths.length / 4);
+  const sendsBursts = others > 2 &&
+    (others > ended.length / 3 || lengths.at(-1 - quarter)! < BURST_SPREAD * lengths[quarter]);
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));
   const reportsChanges = !isEven || switches.length > points.length / 2 || isSchedule(points);
@@ -141,7 +148,7 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   return pauses.map((pause) => {
     const { value, from, to } = pause;
     if (to - from > LONGEST_HOLD_MS) return { to: from, isLevel: false, isWrongClock: true };
-    const isSteady = isUnusual(pause) && rests(value) && !isSampled(Math.abs(value)) ||
+    const isSteady = isUnusual(pause) && rests(value) && !isSampled(value) ||
       runsInSilence && runs.has(pause);
     if (isLong(pause) && (sendsBursts || !isSteady)) return { to: from + usualMs, isLevel: false };
     return isSteady || reportsChanges

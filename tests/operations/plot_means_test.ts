@@ -22,13 +22,17 @@ const HEALTHY = {
   washer: cycles([-1, 0, 1, 1.3, 2, 4, 5, 7, 8, 8.6, 10, 12, 13], 0),
   dishwasher: cycles([-4, 5, 9.5], 0.8),
   "dishwasher whose standby flickers": [-4, 5, 9.5].flatMap((day) => [
-    ...cycles([day], 0.8),
+    ...cycles([day], 5),
     ...steps(
       T0 + day * DAY + 9 * HOUR,
       T0 + day * DAY + 12 * HOUR,
       20_000,
-      (i) => 0.8 + i % 2 / 10,
+      (i) => 5 + i % 2 / 10,
     ),
+  ]),
+  "solar inverter": steps(T0 - DAY, END, DAY, () => 0).flatMap(([at]) => [
+    ...steps(at + 4 * HOUR, at + 21 * HOUR, 5 * MINUTE, (i) => 4_000 * Math.sin(i / 65) ** 2),
+    [at + 21 * HOUR, 0],
   ]),
   // It reports only when it starts or stops, and runs for up to five hours.
   pump: steps(T0 - HOUR, END - 5 * HOUR, 11 * HOUR, (i) => (1 + i % 5) * HOUR)
@@ -214,6 +218,10 @@ const SAMPLED = {
   "a meter at its base load": [MINUTE, (i) => i % 1_440 > 1_430 ? 21_000 : 180 + i % 7],
   "a room with one wild reading": [10 * MINUTE, (i) => i === 100 ? 3_276.7 : 21 + i % 9 / 10],
   "a fridge with one failed reading": [10 * MINUTE, (i) => i === 100 ? -127 : 1.2 + i % 20 / 5],
+  "a thermometer near zero": [10 * MINUTE, (i) => 6.1 - 6 * Math.cos((i - 420) / 23)],
+  "an anemometer in a calm": [10 * MINUTE, (i) => (i + 12) % 60 < 13 ? 0 : 2 + i % 7],
+  "a pump that mostly runs": [5 * MINUTE, (i) => i % 60 < 15 ? 0 : 740 + i % 9],
+  "a grid meter": [5 * MINUTE, (i) => 25 + 3_000 * Math.sin((i - 840) / 46)],
   "a plug that is asked while it is off": [5 * MINUTE, (i) => i % 288 > 260 ? 2_000 : 0],
 };
 
@@ -236,6 +244,8 @@ Deno.test("a calm moment in each burst does not make an anemometer rest", () => 
   const history = steps(T0, T0 + 7 * DAY, 8 * HOUR, (i) => i)
     .flatMap(([at, n]) => steps(at, at + 200_000, 10_000, (i) => (i + n) % 4 ? 8 : 0));
   assert.equal(inBuckets(history, T0 + 7 * DAY, 15 * MINUTE).totals.avg.toFixed(0), "6");
+  const calmer = history.map(([at, value]) => [at, 8 - value]);
+  assert.equal(inBuckets(calmer, T0 + 7 * DAY, 15 * MINUTE).totals.avg.toFixed(0), "2");
 });
 
 Deno.test("a range that begins during a run", async (t) => {
@@ -264,4 +274,10 @@ Deno.test("a query holds no value from an unset clock into a real day", async ()
   await plugs.add("plug", [[12_000, 2_111], [T0 + 20 * HOUR, 100], [T0 + 22 * HOUR, 200]]);
   const { rows } = await plugs.ask("plugs", "plug", { every: "1d" });
   assert.deepEqual(rows.at(-1), [T0, 150]);
+});
+
+Deno.test("a pump that has run at even times rests when its well is dry", () => {
+  const history = steps(T0, T0 + 3 * DAY, 10 * MINUTE, (i) => i % 7 < 4 ? 750 + i % 7 : 0)
+    .filter(([, value], i, all) => value !== all[i - 1]?.[1]);
+  assert.equal(inBuckets([...history, [T0 + 3 * DAY, 0]], T0 + 7 * DAY, HOUR).totals.gapMs, 0);
 });
