@@ -111,16 +111,22 @@ Deno.test("a rollup waits for its column while a user's view or trigger would fa
         `CREATE TABLE own(power_held); CREATE VIEW mine AS SELECT power_held FROM hourly, own`,
         false,
       ],
-      // Only the user's program can compile these two.
+      // Only the user's program can compile these.
+      [`CREATE VIEW mine AS SELECT hourly.* FROM hourly, generate_series(1, 2) ${union}`, false],
+      [
+        `CREATE VIEW v AS SELECT * FROM hourly; CREATE VIEW mine AS SELECT * FROM v WHERE _topic = "a" ${union}`,
+        false,
+      ],
       [`CREATE VIEW mine AS SELECT * FROM hourly WHERE _topic REGEXP 'a' ${union}`, false],
       [`CREATE VIEW mine AS SELECT * FROM hourly WHERE _topic = "a" ${union}`, false],
       ["CREATE VIEW mine AS SELECT * FROM archive WHERE _topic REGEXP 'a'", true],
-      [
-        `CREATE VIEW mine AS SELECT * FROM hourly, gone; ${copying("INSTEAD OF UPDATE ON mine")}`,
-        true,
-      ],
       [trigger("INSERT INTO archive(_id) SELECT _id FROM (SELECT * FROM hourly)"), true],
       ["CREATE VIEW mine AS SELECT * FROM hourly WHERE power_max > 9", true],
+      [
+        `CREATE VIEW mine AS SELECT _id FROM hourly;
+        CREATE TRIGGER form INSTEAD OF DELETE ON mine BEGIN DELETE FROM hourly; END`,
+        true,
+      ],
       ["CREATE VIEW mine AS SELECT count(*), power_sum * 2 FROM hourly UNION SELECT 1, 2", true],
       [`CREATE VIEW hourly_old AS SELECT * FROM archive ${union}`, true],
       [trigger("INSERT INTO archive(_id) VALUES (new._id * 2)"), true],

@@ -30,10 +30,14 @@ const PUBLISHED = "SELECT tablename FROM pg_publication_tables WHERE schemaname 
 /** Objects with lower ids belong to the server. */
 const FIRST_USER_OID = 16_384;
 
-/** The text of a trigger names its table, and that of a function includes its types. */
+/**
+ * The text of a trigger names its table, and that of a function includes its types. A trigger whose
+ * function has EXECUTE may build any name.
+ */
 const NAMING = String.raw`SELECT object FROM (
-    SELECT 'trigger ' || tgname, pg_get_triggerdef(t.oid)
-    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid
+    SELECT 'trigger ' || tgname,
+      CASE WHEN prosrc ~* '\mexecute\M' THEN $1::text ELSE pg_get_triggerdef(t.oid) END
+    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid JOIN pg_proc ON pg_proc.oid = tgfoid
     WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
       AND relnamespace = to_regnamespace(quote_ident(current_schema()))
     UNION ALL

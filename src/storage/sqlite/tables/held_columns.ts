@@ -9,7 +9,7 @@ import { cached } from "../workers/connection/statements.ts";
 import { atomically } from "../workers/schema/upgrade.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { missingHeldColumns } from "./rollup_rows.ts";
-import { cannotBeTried, failuresOf, type ObjectUse, userObjects, usesOf } from "./user_objects.ts";
+import { failuresOf, objectsOn, type ObjectUse, userObjects, usesOf } from "./user_objects.ts";
 
 type Failures = ReadonlyMap<ObjectUse, string>;
 
@@ -55,7 +55,7 @@ function tryToAdd(
   cached(database, "SAVEPOINT held").run();
   add(database, additions);
   const older = additions.map(({ table }) => table).filter((table) => !created.has(table));
-  const obstacle = obstacleOf(before, failuresOf(database, uses), older);
+  const obstacle = obstacleOf(uses, before, failuresOf(database, uses), older);
   if (obstacle !== undefined) cached(database, "ROLLBACK TO held").run();
   cached(database, "RELEASE held").run();
   return obstacle;
@@ -63,19 +63,20 @@ function tryToAdd(
 
 /** @param older those of the changed rollups that were not just created */
 function obstacleOf(
+  uses: readonly ObjectUse[],
   before: Failures,
   after: Failures,
   older: readonly string[],
 ): string | undefined {
   // A user's SQL outlives a rollup that was dropped to be filled again, and may expect either width.
   if (older.length === 0 && objectsOnlyIn(after, before) <= objectsOnlyIn(before, after)) return;
+  const affected = objectsOn([...new Set(uses.map(({ object }) => object))], older);
   for (const [use, error] of after) {
     const { object } = use;
     const what = `the ${object.type} ${object.name}`;
     if (!before.has(use)) return `${what} would fail with them: ${error}`;
-    if (older.some((table) => cannotBeTried(object, error, table))) {
-      return `${what} cannot be tried with them: ${error}`;
-    }
+    // The user's program may have an extension, or take a word in double quotes for a string.
+    if (affected.has(object)) return `${what} cannot be tried with them: ${error}`;
   }
 }
 

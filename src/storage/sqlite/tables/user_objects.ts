@@ -14,9 +14,6 @@ const USER_OBJECTS = `SELECT type, tbl_name AS target, group_concat(name, ' or '
     AND name <> 'saguin_release_body' AND name NOT GLOB '${SCAFFOLD}*' AND NOT instr(sql, ?)
   GROUP BY type, tbl_name COLLATE NOCASE`;
 
-/** The user's program may have an extension, or take a word in double quotes for a string. */
-const COMPILES_ELSEWHERE = /no such (function|collation|module)|should this be a string literal/;
-
 export interface UserObject {
   readonly type: "view" | "trigger";
   readonly name: string;
@@ -43,7 +40,9 @@ export function usesOf(database: DatabaseSync, object: UserObject): ObjectUse[] 
     `DELETE FROM ${target}`,
     ...updatedColumns(database, object).map((name) => `UPDATE ${target} SET ${name} = NULL`),
   ];
-  return statements.map((sql) => ({ object, sql }));
+  // A view takes only the changes for which it has a trigger.
+  return statements.filter((sql) => !errorOf(database, sql)?.endsWith("because it is a view"))
+    .map((sql) => ({ object, sql }));
 }
 
 /** Each column is updated alone, so that a broken `UPDATE OF` trigger does not hide another. */
@@ -65,9 +64,21 @@ export function failuresOf(
   }));
 }
 
-/** Returns true if an object names `table`, and its error may be one that only the broker gets. */
-export function cannotBeTried({ text }: UserObject, error: string, table: string): boolean {
-  return COMPILES_ELSEWHERE.test(error) && text.split(/\W+/).includes(table.toLowerCase());
+/** Returns the objects that name one of `tables`, also by way of views. */
+export function objectsOn(
+  objects: readonly UserObject[],
+  tables: readonly string[],
+): Set<UserObject> {
+  const names = new Set(tables.map((table) => table.toLowerCase()));
+  const found = new Set<UserObject>();
+  for (const name of names) {
+    const word = new RegExp(`(?<!\\w)${RegExp.escape(name)}(?!\\w)`);
+    for (const object of objects.filter(({ text }) => word.test(text))) {
+      found.add(object);
+      if (object.type === "view") names.add(object.name.toLowerCase());
+    }
+  }
+  return found;
 }
 
 function errorOf(database: DatabaseSync, sql: string): string | undefined {
