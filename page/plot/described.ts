@@ -183,12 +183,16 @@ export function subjectOfCells(
   const topics = topicsIn(table, topic).map((filter) =>
     filter.split("/").map((level, i) => level === "+" && levels.get(i) || level).join("/")
   );
-  const naming = namingFields(groupedFields(table), [...texts.keys()])
-    .flatMap((field) => [...texts].find(([each]) => isSameField(each, field))?.[1] ?? []);
+  const grouped = groupedFields(table);
+  const naming = namingFields(grouped, [...texts.keys()]).flatMap((field) =>
+    [...texts].filter(([each]) => isSameField(each, field)).map(([, text]) =>
+      [field, text] as const
+    )
+  );
   return {
     field: fieldOf(table, column),
     topics,
-    by: naming.length > 0 ? deviceNames(naming) : undefined,
+    by: naming.length > 0 ? deviceNames(grouped, naming) : undefined,
   };
 }
 

@@ -65,7 +65,9 @@ function gapMark({ trace: { gaps } }: DrawnLine): Content {
 /** Stands for the last reading of a device that has since sent an invalid value. */
 export function invalidMark(line: DrawnLine): Content {
   const { answer, own } = devicesOf(line);
-  return own.length === 1 && invalidCell(answer!, own[0], line.data.field) !== undefined &&
+  // That a device is gone says more than its last value.
+  const isThere = own.length === 1 && own[0]._silent !== 1 && own[0]._dead !== 1;
+  return isThere && invalidCell(answer!, own[0], line.data.field) !== undefined &&
     badge("invalid", "warn");
 }
 

@@ -282,8 +282,10 @@ class ColumnReader {
 
   /** The readings of several devices in one line have no mean over time. */
   #mixesDevices(by: readonly string[]): boolean {
-    const { known } = this.devices;
-    return new Set(known.map(namer(by, known))).size < known.length;
+    const { table, source, devices: { known } } = this;
+    const { items: usual } = selected(table, { ...source, by: undefined });
+    return usual.some((name) => !table.items.includes(name)) ||
+      new Set(known.map(namer(by, known))).size < known.length;
   }
 
   async #withMeans({ plan, answer }: Answered, traces: Trace[], now: number): Promise<Trace[]> {

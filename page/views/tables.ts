@@ -192,8 +192,9 @@ function lastValues(
   const cell = (row: Cells, name: string) => {
     const value = row[name];
     const marks = body!.row_marks[body!.rows.indexOf(row)];
-    const invalid = invalidBadge(invalidCell(body!, row, name));
     const isBoolean = body!.booleans.includes(name) || marks.booleans.includes(name);
+    const sent = invalidCell(body!, row, name);
+    const invalid = invalidBadge(isBoolean && (sent === 0 || sent === 1) ? `${sent === 1}` : sent);
     return [
       marks.of_birth.includes(name) && h("span.quiet", null, "at birth "),
       value === null

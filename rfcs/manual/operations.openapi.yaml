@@ -1329,7 +1329,7 @@ paths:
         names the columns that hold only true and false. row_marks has each row's own booleans, and in of_birth the columns that may
         have changed since a Sparkplug birth. With by=_sender, _dead is 1 after a death, and null if time ran out before it was read.
         In a table of single values, row_marks also has kind, which is number or text by the topic's recent values, and is_empty, which
-        is true if its last row has no value. If a column's newest value is below _invalid, row_marks has it in invalid.
+        is true if its last row has no value. If a column's newest value is implausible or of bad quality, row_marks has it in invalid.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}

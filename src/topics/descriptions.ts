@@ -62,33 +62,38 @@ export const TAG_NAMES = ["id", "n", "_key"];
 const isChannel = (field: string) => /channel|^bus$/i.test(field);
 
 /**
- * Returns the fields in which an entry's `by` is sought, with the likeliest first. A reading may equal a
- * device's name, so other fields count only if the table does not say which ones name a device.
+ * Returns the fields in which an entry's `by` is sought, with the likeliest first.
  * @param grouped the fields that the table's rollups group by, and then those of its rules
  * @param others further fields that may hold a name
  */
 export function namingFields(grouped: readonly string[], others: readonly string[]): string[] {
   const rank = (field: string) => TAG_NAMES.includes(field) ? 0 : isChannel(field) ? 2 : 1;
   const ranked = (fields: readonly string[]) => fields.toSorted((a, b) => rank(a) - rank(b));
-  // A tag of line protocol is never a reading, and a channel alone may have several devices.
-  const isName = (field: string) =>
-    grouped.length === 0 || field.startsWith("tags.") || field === "id" && grouped.every(isChannel);
-  return [...new Set([...ranked(grouped), ...ranked(others.filter(isName))])];
+  return [...new Set([...ranked(grouped), ...ranked(others)])];
 }
 
 /** Numbers up to this recur in several fields of a row, as in rtl_433's `id` and `channel`. */
 const LARGEST_CHANNEL = 16;
 
 /**
- * Returns the texts that an entry's `by` can mean. A small number is a name only if no number precedes it.
+ * Returns the texts that an entry's `by` can mean. A word counts in any field. A number may be a reading,
+ * so where the table groups by fields, it counts only in those, and in a tag's name if they have none.
  * @param texts what a row has in its `namingFields`
  */
-export function deviceNames(texts: readonly string[]): string[] {
+export function deviceNames(
+  grouped: readonly string[],
+  texts: readonly (readonly [field: string, text: string])[],
+): string[] {
   const { numbers = [], words = [] } = Object.groupBy(
     texts,
-    (text) => /^\d+$/.test(text) ? "numbers" : "words",
+    ([, text]) => /^\d+$/.test(text) ? "numbers" : "words",
   );
-  return [...numbers.filter((text, i) => i === 0 || Number(text) > LARGEST_CHANNEL), ...words];
+  const isNumbered = numbers.some(([field]) => grouped.includes(field) && !isChannel(field));
+  const names = numbers.filter(([field]) =>
+    grouped.length === 0 || grouped.includes(field) || field.startsWith("tags.") ||
+    !isNumbered && TAG_NAMES.includes(field)
+  ).filter(([, text], i) => i === 0 || Number(text) > LARGEST_CHANNEL);
+  return [...names, ...words].map(([, text]) => text);
 }
 
 const hasWildcard = (filter: string) => /[+#]/.test(filter);

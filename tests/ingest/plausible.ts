@@ -100,6 +100,11 @@ export async function assertPlausible(url?: string): Promise<void> {
     const { rows, row_marks } = await site.get(`ingest/${table}/devices?topic=${table}/a`);
     assert.deepEqual([rows[0].temp, row_marks[0].invalid], [-4, { temp: -127 }], table);
   }
+  await site.publish(["tested/b", { v: -20, q: true }], ["tested/b", { v: -30, q: false }]);
+  assert.equal(
+    (await site.get("ingest/tested/devices?topic=tested/b")).row_marks[0].invalid,
+    undefined,
+  );
   const { rows } = await site.get("ingest/cold?topic=cold/a");
   assert.deepEqual(rows.length, 2);
   assert.deepEqual(rows[0].doc, { t: T + 1, id: 800, hum: 70, _invalid: { temp: -127 } });

@@ -190,7 +190,7 @@ Deno.test("N110 a number in by means the device's id, and not another device's c
   }
 });
 
-Deno.test("N110 only the columns that rollups and rules group by name a device, if there are any", () => {
+Deno.test("N110 a number names a device only in the columns that rollups and rules group by", () => {
   const columns = "columns: {t: REAL, sensor: INTEGER, hum: TEXT, n: REAL, tags.room: TEXT}";
   const values = "{topic: '#', field: t, by: 42, plausible: [-30, 0]}, " +
     "{topic: '#', field: t, by: attic, plausible: [-30, 0]}";
@@ -213,4 +213,17 @@ Deno.test("N110 a small number in by means the first column of the rollup", () =
   );
   assert.deepEqual(movedOf(ranges, { slave: 5, register: 100, t: 20 }), { t: 20 });
   assert.equal(movedOf(ranges, { slave: 100, register: 5, t: 20 }), undefined);
+});
+
+Deno.test("N110 a rollup or rule that groups by a word leaves a device's name and id their ranges", () => {
+  const ranges = rangesOf(
+    "{topic: '#', field: t, by: freezer, plausible: [-30, 0]}, {topic: '#', field: t, by: 211, plausible: [-30, 0]}",
+    "columns: {t: REAL, room: TEXT, device: TEXT, hum: TEXT, model: TEXT}, rollups: [{table: r, by: [room], values: [t]}]",
+    "alerts: {rules: {r: {table: t, by: model, value: t, above: 0}}}",
+  );
+  const moved = (more) => movedOf(ranges, { room: "hall", model: "Nexus", t: -127, ...more });
+  assert.deepEqual(
+    [{ device: "freezer" }, { id: 211 }, { hum: "211" }].map(moved),
+    [{ t: -127 }, { t: -127 }, undefined],
+  );
 });

@@ -16,6 +16,7 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
        rollups: [{table: plugs_hourly, every: 1h, by: [_topic], values: [power]}]}
     - {filter: mixed/+, table: mixed, retention_period: 30d, columns: {power: REAL},
        rollups: [{table: mixed_hourly, every: 1h, by: [], values: [power]}]}
+    - {filter: tags/+, table: tags, columns: {id: TEXT, power: REAL}}
     - {filter: meters/+, table: meters, columns: {power: REAL}}
     - filter: probe/+
       table: probe
@@ -52,6 +53,10 @@ values:
   [10, null, 20].forEach((payload, i) =>
     single.run("probe/a", recent + i * 20 * MINUTE, JSON.stringify({ payload }))
   );
+  for (const [i, id] of [..."abab"].entries()) {
+    database.prepare("INSERT INTO tags (_topic, _received_at, doc) VALUES ('tags/x', ?, ?)")
+      .run(recent + i + (i >> 1) * MINUTE, JSON.stringify({ id, power: i % 2 * 100 }));
+  }
   database.exec("COMMIT");
   await start.broker.startAgain();
   const behind = database.prepare("SELECT 1 FROM saguin_rollups WHERE up_to = 0");
@@ -119,5 +124,7 @@ values:
   await t.step("a line of several devices has the mean of readings", async () => {
     await show("mixed", old, old + DAY);
     await browser.until("#plot .figures", "mean of readings 438max");
+    await show("tags&by=", recent, recent + HOUR);
+    await browser.until("#plot .figures", "mean of readings 50max");
   });
 });

@@ -363,15 +363,13 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
         await send(`${table}/mended`, ...payloads(-21.5, -127, -22.5));
         await open("tables", { table, field: field ?? "number" });
         await browser.evaluate("location.reload()");
-        await browser.until(
-          "#plot .legend",
-          "earlyinvalidlateinvalidmended-22.5n",
-        );
-        await browser.until("#plot .figures", "values 16$");
+        await browser.until("#plot .legend", "^lateinvalidmended-22.5n.*early$");
         await browser.until("#last-list", "early.*invalid: -127[^]*late.*invalid: 85");
         assert.equal((await browser.texts("#last-list .badge")).length, 2);
         await browser.screenshot(`${SHOTS}values-invalid-${table}.png`, 1400);
         await assertFits(browser, 375);
+        await open("tables", { table, field: field ?? "number", line: "early" });
+        await browser.until("#plot", "min -18.5[^]*values 2[^]*earlyinvalid");
       },
     );
   }

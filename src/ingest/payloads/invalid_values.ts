@@ -16,6 +16,21 @@ export function invalidPartOf(document: unknown): JsonMembers | undefined {
   return isObject(document) && isObject(document[INVALID]) ? document[INVALID] : undefined;
 }
 
+/**
+ * Returns what is below that key, unless the whole row has failed `valid_if`. Such a row may be another
+ * tag's, and is known by the tested key, which it has in both places.
+ */
+export function movedValuesOf(document: unknown): JsonMembers | undefined {
+  const overlaps = (valid: unknown, invalid: unknown): boolean =>
+    valid !== null && invalid !== null && invalid !== undefined &&
+    (typeof valid !== "object" ||
+      Object.entries(valid!).some(([key, each]) =>
+        Object.hasOwn(Object(invalid), key) && overlaps(each, (invalid as JsonMembers)[key])
+      ));
+  const part = invalidPartOf(document);
+  return part && !overlaps(document, part) ? part : undefined;
+}
+
 /** Returns a document with its invalid values back at their places, as its sender wrote them. */
 export function withInvalidValues(doc: string): string {
   const parsed = doc.includes(`"${INVALID}"`) ? JSON.parse(doc) : undefined;

@@ -43,6 +43,7 @@ export class PlausibleRanges {
   /** @param naming where a row has the name of its device or tag, with the likeliest place first */
   private constructor(
     private readonly fields: ReadonlyMap<ValueEntry, RangedField>,
+    private readonly grouped: readonly string[],
     private readonly naming: readonly DocumentPath[],
   ) {
     this.#descriptions = new Descriptions([...fields.keys()]);
@@ -91,9 +92,10 @@ export class PlausibleRanges {
       ),
       ...TAG_NAMES.map((name) => [name]),
     ];
-    const naming = namingFields(grouping.map(fieldAt), others.map(fieldAt))
+    const grouped = grouping.map(fieldAt);
+    const naming = namingFields(grouped, others.map(fieldAt))
       .map((field) => [...grouping, ...others].find((path) => fieldAt(path) === field)!);
-    return new PlausibleRanges(fields, naming);
+    return new PlausibleRanges(fields, grouped, naming);
   }
 
   /** Returns the test for the rows of a topic, or undefined if it has no range. */
@@ -129,9 +131,9 @@ export class PlausibleRanges {
     if (by === undefined) return true;
     const texts = this.naming.flatMap((each) => {
       const text = isWithin(path, each) ? null : row.text(sourceAt(each));
-      return typeof text === "string" ? text : [];
+      return typeof text === "string" ? [[fieldAt(each), text] as const] : [];
     });
-    return deviceNames(texts).includes(by);
+    return deviceNames(this.grouped, texts).includes(by);
   }
 }
 

@@ -134,7 +134,11 @@ export class DeviceList {
     const isUnwanted = (row: DeviceRow) =>
       isOwnOnly ? Number(this.#ownColumn(row) !== has) : hasInvalid(row) ? 0 : lacks(row, wanted);
     // A topic whose last row has no value may be of the wanted kind, so it precedes the others.
-    const rank = (row: DeviceRow) => isOwnOnly && !this.#ownColumn(row) ? 0.5 : isUnwanted(row);
+    // A device with only invalid values also ranks between, since it may have no line at all.
+    const rank = (row: DeviceRow) =>
+      (isOwnOnly && !this.#ownColumn(row)) || (hasInvalid(row) && lacks(row, wanted))
+        ? 0.5
+        : isUnwanted(row);
     const order = (a: DeviceRow, b: DeviceRow) =>
       rank(a) - rank(b) || lacks(a, sorted) - lacks(b, sorted) ||
       (sort?.startsWith("-") ? -1 : 1) * compareGroups([a[sorted]], [b[sorted]]) ||

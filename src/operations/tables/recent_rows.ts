@@ -1,7 +1,7 @@
 /** Reads the rows that a topic or a Sparkplug sender got last, for the list of devices. */
 import type { Column } from "../../config/ingest/table.ts";
 import { type SparkplugSender, sparkplugSender } from "../../ingest/facts/sender.ts";
-import { invalidPartOf } from "../../ingest/payloads/invalid_values.ts";
+import { movedValuesOf } from "../../ingest/payloads/invalid_values.ts";
 import {
   isBacklogRow,
   isHistoricalRow,
@@ -23,7 +23,7 @@ export interface RecentRow {
   readonly at: number;
   readonly doc: string;
   readonly values: RowValues;
-  /** Those that are no readings, if it has any. */
+  /** Those that are implausible or of bad quality, if it has any. */
   readonly invalid?: RowValues;
 }
 
@@ -143,7 +143,7 @@ export class RecentReader {
     const rows = answer.rows.filter(({ isJson }) => isJson).map(({ id, receivedAt, doc }) => {
       const parsed = JSON.parse(doc);
       const values = new RowValues(query.topic, doc, parsed);
-      const part = invalidPartOf(parsed);
+      const part = movedValuesOf(parsed);
       const invalid = part && new RowValues(query.topic, JSON.stringify(part), part);
       const at = Number((time && values.cell(time)) ?? receivedAt);
       return { id, receivedAt, doc, values, invalid, at };
