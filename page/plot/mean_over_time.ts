@@ -50,7 +50,7 @@ export function withMeanOverTime(
     const to = Math.min(gaps[gap]?.from ?? Infinity, next ? firstOf(next) : Infinity, span.to);
     return { value: reading.last, from, to, next };
   });
-  const holds = holdsIn(pauses, points).map((hold, i) => {
+  const holds = holdsIn(pauses, points, span.from).map((hold, i) => {
     const { value, next } = pauses[i];
     const end = Math.min(next ? firstOf(next) : Infinity, span.to);
     const gapMs = hold.isWrongClock ? 0 : Math.max(0, end - Math.max(hold.to, span.from));

@@ -25,12 +25,12 @@ const LONGEST_RUN_MS = 6 * HOUR_MS;
 
 /** A sampled sensor's pauses differ by less than this factor, even if it loses some messages. */
 const SAMPLED_SPREAD = 2.5;
-/** A sampled sensor reports for longer than a machine's run, and is seldom silent at rest. */
-const SAMPLED = { shortestMs: 6 * HOUR_MS, mostRestShare: 0.2 };
-/** It also goes on reporting within this share of its peak from the value at which it is silent. */
+/** Neither daylight nor a machine's run lasts as long as the first. A range may cut it to the second. */
+const AROUND_THE_CLOCK = { wholeMs: 20 * HOUR_MS, cutMs: 6 * HOUR_MS };
+/** A sampled sensor goes on reporting within this share of its peak from its value in a silence. */
 const LOW_SHARE = 0.1;
-/** The pauses between bursts differ by less than this factor. */
-const BURST_SPREAD = 1.1;
+/** The pauses between bursts differ by less than `spread`, and the bursts are short beside them. */
+const BURSTS = { spread: 1.1, mostShare: 0.05 };
 /** A radio sensor repeats each reading within this time. */
 const LONGEST_REPEAT_MS = 2_000;
 
@@ -92,8 +92,34 @@ function sampledMs(points: readonly TracePoint[], usualMs: number, size: number)
   }, 0);
 }
 
-/** Returns how the value holds in each of a device's pauses. */
-export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[]): Hold[] {
+/** Returns the longest time in which a device has reported without one of the `long` pauses. */
+function longestStretchMs(
+  points: readonly TracePoint[],
+  usualMs: number,
+  long: readonly Pause[],
+): number {
+  const starts = new Set(long.map(({ next }) => next));
+  let stretch = 0;
+  return Map.groupBy(points, (point) => starts.has(point) ? ++stretch : stretch).values()
+    .reduce((most, own) => Math.max(most, sampledMs(own, usualMs, Infinity)), 0);
+}
+
+function areBetweenBursts(long: readonly Pause[], reportedMs: number): boolean {
+  const lengths = long.map(({ from, to }) => to - from).sort((a, b) => a - b);
+  const quarter = Math.floor(lengths.length / 4);
+  return lengths.at(-1 - quarter)! < BURSTS.spread * lengths[quarter] &&
+    reportedMs < BURSTS.mostShare * lengths.length * lengths[quarter];
+}
+
+/**
+ * Returns how the value holds in each of a device's pauses.
+ * @param start that of the plot's range
+ */
+export function holdsIn(
+  pauses: readonly Pause[],
+  points: readonly TracePoint[],
+  start: number,
+): Hold[] {
   const { usualMs, isEven } = rhythmOf(points);
   const isUnusual = ({ from, to }: Pause) => to - from > USUAL_PAUSES * usualMs;
   const isLong = (pause: Pause) => isUnusual(pause) && pause.to - pause.from > SHORTEST_GAP_MS;
@@ -114,15 +140,16 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   const rests = (value: number) =>
     Math.abs(value) <= (hasRested ? REST_SHARE * peak : OFF_SHARE * peakInScale) ||
     hasStandby && isNear(value, lowest);
-  // A sensor that reports around the clock does not fall silent because its value is low.
+  // A sensor that reports around the clock, or repeats its zeros, does not fall silent by resting.
   const reportedMs = sampledMs(points, usualMs, Infinity);
-  const restedMs = ended.reduce(
-    (sum, { value, from, to }) => sum + (rests(value) ? to - from : 0),
-    0,
-  );
+  const isCut = ended.length === 0 && points.length > 0 &&
+    !isLong({ value: 0, from: start, to: firstOf(points[0]) });
+  const isAroundTheClock = longestStretchMs(points, usualMs, ended) >
+    (isCut ? AROUND_THE_CLOCK.cutMs : AROUND_THE_CLOCK.wholeMs);
+  const repeatsZeros = sampledMs(points, usualMs, 0) > Math.max(HOUR_MS, reportedMs / 3);
   const isSampled = (value: number) =>
-    isEven && reportedMs > SAMPLED.shortestMs && restedMs < SAMPLED.mostRestShare * reportedMs &&
-    sampledMs(points, usualMs, Math.abs(value) + LOW_SHARE * peakInScale) > HOUR_MS / 2;
+    isEven && (repeatsZeros || isAroundTheClock &&
+        sampledMs(points, usualMs, Math.abs(value) + LOW_SHARE * peakInScale) > HOUR_MS / 2);
 
   // One silence that ends at rest may be a power cut. Several are the way in which the device runs,
   // and so is that of a device with hardly any readings.
@@ -137,10 +164,8 @@ export function holdsIn(pauses: readonly Pause[], points: readonly TracePoint[])
   const others =
     ended.filter(({ value, next }) => !rests(value) && !(rests(next!.min) && rests(next!.max)))
       .length;
-  const lengths = ended.map(({ from, to }) => to - from).sort((a, b) => a - b);
-  const quarter = Math.floor(lengths.length / 4);
   const sendsBursts = others > 2 &&
-    (others > ended.length / 3 || lengths.at(-1 - quarter)! < BURST_SPREAD * lengths[quarter]);
+    (others > ended.length / 3 || areBetweenBursts(ended, reportedMs));
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));
   const reportsChanges = !isEven || switches.length > points.length / 2 || isSchedule(points);

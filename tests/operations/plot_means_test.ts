@@ -281,3 +281,27 @@ Deno.test("a pump that has run at even times rests when its well is dry", () => 
     .filter(([, value], i, all) => value !== all[i - 1]?.[1]);
   assert.equal(inBuckets([...history, [T0 + 3 * DAY, 0]], T0 + 7 * DAY, HOUR).totals.gapMs, 0);
 });
+
+Deno.test("a sampled sensor's outage at a low value is a gap, however long it is", () => {
+  const without = (from, to, history) => history.filter(([at]) => at < T0 + from || at >= T0 + to);
+  const fridge = steps(T0, T0 + DAY, 5 * MINUTE, (i) => i % 12 < 4 ? 90 : 0);
+  const cellar = steps(T0, T0 + 7 * DAY, 10 * MINUTE, (i) => 12 - 10 * Math.cos(i / 72 * Math.PI));
+  for (
+    const [history, ms, right] of [
+      [without(5 * HOUR, DAY, fridge), DAY, "30"],
+      [without(5 * HOUR, 11 * HOUR, fridge), DAY, "30"],
+      [without(2 * DAY, 4 * DAY, cellar), 7 * DAY, "12"],
+    ]
+  ) assert.equal(inBuckets(history, T0 + ms, 5 * MINUTE).totals.avg.toFixed(0), right);
+});
+
+Deno.test("a printer rests after its only print, and so does an inverter after a bright evening", () => {
+  const print = steps(T0 + DAY, T0 + DAY + 15 * HOUR, MINUTE, (i) => i < 840 ? 120 + i % 9 : 9);
+  const printed = [...print, [T0 + DAY + 15 * HOUR, 0]];
+  assert.equal(inBuckets(printed, T0 + 7 * DAY, HOUR).totals.gapMs, 0);
+  const solar = steps(T0, T0 + 30 * DAY, DAY, (i) => i % 8 ? 5 : 25).flatMap(([at, last]) => [
+    ...steps(at + 6 * HOUR, at + 18 * HOUR, 5 * MINUTE, (i) => 5 + 815 * Math.sin(i / 46) ** 2),
+    [at + 18 * HOUR, last],
+  ]);
+  assert.equal(inBuckets(solar, T0 + 30 * DAY, HOUR).totals.gapMs, 4 * (12 * HOUR - 5 * MINUTE));
+});

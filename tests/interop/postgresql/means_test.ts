@@ -144,13 +144,15 @@ Deno.test("a rollup waits for its column while a user's function names it", asyn
   assert.match(opened.lines.pop(), /cannot get its columns.*function old/);
 
   await opened.sql("DROP FUNCTION old");
+  await opened.sql(`CREATE FUNCTION copy(name text) RETURNS void LANGUAGE plpgsql
+    AS $$BEGIN EXECUTE 'INSERT INTO archive TABLE ' || name; END$$`);
   await opened.sql(`CREATE FUNCTION built() RETURNS trigger LANGUAGE plpgsql
-    AS $$BEGIN EXECUTE 'INSERT INTO archive TABLE hour' || 'ly'; RETURN NULL; END$$`);
+    AS $$BEGIN PERFORM copy('hour' || 'ly'); RETURN NULL; END$$`);
   await opened.sql("CREATE TRIGGER built AFTER INSERT ON plugs EXECUTE FUNCTION built()");
   await opened.restart();
   assert.match(opened.lines.pop(), /cannot get its columns.*trigger built/);
 
-  await opened.sql("DROP FUNCTION built CASCADE");
+  await opened.sql("DROP FUNCTION built, copy CASCADE");
   await opened.sql("CREATE FUNCTION other() RETURNS int LANGUAGE sql AS 'SELECT 1 AS hourly_sum'");
   await opened.restart();
   assert.deepEqual([await heldIn(opened.provider, "c"), opened.lines], [[60, false], []]);

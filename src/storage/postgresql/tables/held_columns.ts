@@ -30,21 +30,26 @@ const PUBLISHED = "SELECT tablename FROM pg_publication_tables WHERE schemaname 
 /** Objects with lower ids belong to the server. */
 const FIRST_USER_OID = 16_384;
 
+const USER_FUNCTIONS =
+  `FROM pg_proc WHERE oid >= ${FIRST_USER_OID} AND NOT starts_with(proname, 'saguin_')
+  AND oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_proc'::regclass AND deptype = 'e')`;
+
 /**
- * The text of a trigger names its table, and that of a function includes its types. A trigger whose
- * function has EXECUTE may build any name.
+ * The text of a trigger names its table, and that of a function includes its types. A function with
+ * EXECUTE may build any name, and would stop ingest if a trigger on one of the broker's tables calls it.
  */
 const NAMING = String.raw`SELECT object FROM (
     SELECT 'trigger ' || tgname,
-      CASE WHEN prosrc ~* '\mexecute\M' THEN $1::text ELSE pg_get_triggerdef(t.oid) END
-    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid JOIN pg_proc ON pg_proc.oid = tgfoid
+      CASE WHEN EXISTS (SELECT FROM pg_attribute WHERE attrelid = tgrelid AND attname = '_id')
+        AND EXISTS (SELECT ${USER_FUNCTIONS} AND prosrc ~* '\mexecute\M')
+      THEN $1::text ELSE pg_get_triggerdef(t.oid) END
+    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid
     WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
       AND relnamespace = to_regnamespace(quote_ident(current_schema()))
     UNION ALL
     SELECT 'function ' || proname,
       concat_ws(' ', prosrc, pg_get_function_arguments(oid), pg_get_function_result(oid))
-    FROM pg_proc WHERE oid >= ${FIRST_USER_OID} AND NOT starts_with(proname, 'saguin_')
-      AND oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_proc'::regclass AND deptype = 'e')
+    ${USER_FUNCTIONS}
   ) AS found (object, text) WHERE text ~* ('\m' || $1::text || '\M') ORDER BY 1 LIMIT 1`;
 
 /**
