@@ -152,7 +152,22 @@ Deno.test("a rollup waits for its column while a user's function names it", asyn
   await opened.restart();
   assert.match(opened.lines.pop(), /cannot get its columns.*trigger built/);
 
+  await opened.sql("DROP TRIGGER built ON plugs");
+  await opened.sql(
+    "CREATE TRIGGER progress AFTER DELETE ON saguin_rollups EXECUTE FUNCTION built()",
+  );
+  await opened.restart();
+  assert.match(opened.lines.pop(), /cannot get its columns.*trigger progress/);
+
   await opened.sql("DROP FUNCTION built, copy CASCADE");
+  await opened.sql("CREATE TABLE shifts (at int)");
+  await opened.sql(`CREATE FUNCTION own() RETURNS trigger LANGUAGE plpgsql
+    AS $$BEGIN EXECUTE 'INSERT INTO archive TABLE hour' || 'ly'; RETURN NULL; END$$`);
+  await opened.sql("CREATE TRIGGER own AFTER INSERT ON shifts EXECUTE FUNCTION own()");
+  await opened.restart();
+  assert.match(opened.lines.pop(), /cannot get its columns.*trigger own/);
+
+  await opened.sql("DROP FUNCTION own CASCADE");
   await opened.sql("CREATE FUNCTION other() RETURNS int LANGUAGE sql AS 'SELECT 1 AS hourly_sum'");
   await opened.restart();
   assert.deepEqual([await heldIn(opened.provider, "c"), opened.lines], [[60, false], []]);

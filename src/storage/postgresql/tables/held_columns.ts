@@ -36,14 +36,16 @@ const USER_FUNCTIONS =
 
 /**
  * The text of a trigger names its table, and that of a function includes its types. A function with
- * EXECUTE may build any name, and would stop ingest if a trigger on one of the broker's tables calls it.
+ * EXECUTE may build any name. So a trigger that has one counts, and so does any trigger on the broker's
+ * tables that could call one, since it would stop ingest.
  */
 const NAMING = String.raw`SELECT object FROM (
     SELECT 'trigger ' || tgname,
-      CASE WHEN EXISTS (SELECT FROM pg_attribute WHERE attrelid = tgrelid AND attname = '_id')
+      CASE WHEN prosrc ~* '\mexecute\M' OR (starts_with(relname, 'saguin_')
+          OR EXISTS (SELECT FROM pg_attribute WHERE attrelid = tgrelid AND attname = '_id'))
         AND EXISTS (SELECT ${USER_FUNCTIONS} AND prosrc ~* '\mexecute\M')
       THEN $1::text ELSE pg_get_triggerdef(t.oid) END
-    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid
+    FROM pg_trigger t JOIN pg_class ON pg_class.oid = tgrelid JOIN pg_proc ON pg_proc.oid = tgfoid
     WHERE NOT tgisinternal AND NOT starts_with(tgname, 'saguin_')
       AND relnamespace = to_regnamespace(quote_ident(current_schema()))
     UNION ALL
