@@ -77,7 +77,7 @@ const LARGEST_CHANNEL = 16;
 
 /**
  * Returns the texts that an entry's `by` can mean. A word counts in any field. A number may be a reading,
- * so where the table groups by fields, it counts only in those, and in `id` if they have none.
+ * so where the table groups by fields, it counts only in those, and in `id` or `_key` if they have none.
  * @param texts what a row has in its `namingFields`
  */
 export function deviceNames(
@@ -91,7 +91,7 @@ export function deviceNames(
   const isNumbered = numbers.some(([field]) => grouped.includes(field) && !isChannel(field));
   const names = numbers.filter(([field]) =>
     grouped.length === 0 || grouped.includes(field) || field.startsWith("tags.") ||
-    !isNumbered && field === "id"
+    !isNumbered && (field === "id" || field === "_key")
   ).filter(([, text], i) => i === 0 || Number(text) > LARGEST_CHANNEL);
   return [...names, ...words].map(([, text]) => text);
 }

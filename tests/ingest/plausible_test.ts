@@ -223,7 +223,7 @@ Deno.test("N110 a rollup or rule that groups by a word leaves a device's name an
   );
   const moved = (more) => movedOf(ranges, { room: "hall", model: "Nexus", t: -127, ...more });
   assert.deepEqual(
-    [{ device: "freezer" }, { id: 211 }, { hum: "211", n: 211 }].map(moved),
-    [{ t: -127 }, { t: -127 }, undefined],
+    [{ device: "freezer" }, { id: 211 }, { _key: "211" }, { hum: "211", n: 211 }].map(moved),
+    [{ t: -127 }, { t: -127 }, { t: -127 }, undefined],
   );
 });
