@@ -26,11 +26,11 @@ const LONGEST_RUN_MS = 6 * HOUR_MS;
 /** A sampled sensor's pauses differ by less than this factor, even if it loses some messages. */
 const SAMPLED_SPREAD = 2.5;
 /** Neither daylight nor a machine's run lasts as long as the first. A range may cut it to the second. */
-const AROUND_THE_CLOCK = { wholeMs: 20 * HOUR_MS, cutMs: 6 * HOUR_MS };
+const AROUND_THE_CLOCK = { wholeMs: 20 * HOUR_MS, cutMs: 6 * HOUR_MS, mostRestShare: 0.2 };
 /** A sampled sensor goes on reporting within this share of its peak from its value in a silence. */
 const LOW_SHARE = 0.1;
-/** The pauses between bursts differ by less than `spread`, and the bursts are short beside them. */
-const BURSTS = { spread: 1.1, mostShare: 0.05 };
+/** The pauses between bursts differ by less than `spread`. */
+const BURSTS = { spread: 1.1, longestMs: HOUR_MS };
 /** A radio sensor repeats each reading within this time. */
 const LONGEST_REPEAT_MS = 2_000;
 
@@ -80,10 +80,11 @@ function isSchedule(points: readonly TracePoint[]): boolean {
     points.every(({ min, max }, i) => min === max && min !== points[i - 1]?.last);
 }
 
+const sizeOf = ({ value, last }: TracePoint) => Math.max(Math.abs(value), Math.abs(last));
+
 /** Returns for how long a device has kept to its usual pause, with values of no more than `size`. */
 function sampledMs(points: readonly TracePoint[], usualMs: number, size: number): number {
-  const isSmall = ({ value, last }: TracePoint) =>
-    Math.max(Math.abs(value), Math.abs(last)) <= size;
+  const isSmall = (point: TracePoint) => sizeOf(point) <= size;
   return points.reduce((sum, point, i) => {
     if (!isSmall(point)) return sum;
     const pauseMs = i > 0 && isSmall(points[i - 1]) ? firstOf(point) - lastOf(points[i - 1]) : 0;
@@ -92,23 +93,27 @@ function sampledMs(points: readonly TracePoint[], usualMs: number, size: number)
   }, 0);
 }
 
-/** Returns the longest time in which a device has reported without one of the `long` pauses. */
-function longestStretchMs(
-  points: readonly TracePoint[],
-  usualMs: number,
-  long: readonly Pause[],
-): number {
+/** Splits the points at the `long` pauses. */
+function stretchesOf(points: readonly TracePoint[], long: readonly Pause[]): TracePoint[][] {
   const starts = new Set(long.map(({ next }) => next));
   let stretch = 0;
-  return Map.groupBy(points, (point) => starts.has(point) ? ++stretch : stretch).values()
-    .reduce((most, own) => Math.max(most, sampledMs(own, usualMs, Infinity)), 0);
+  return [...Map.groupBy(points, (point) => starts.has(point) ? ++stretch : stretch).values()];
 }
 
-function areBetweenBursts(long: readonly Pause[], reportedMs: number): boolean {
-  const lengths = long.map(({ from, to }) => to - from).sort((a, b) => a - b);
+/** Is like `sampledMs`, but counts only the time between two larger values. */
+function sampledBetweenMs(points: readonly TracePoint[], usualMs: number, size: number): number {
+  const isLarge = (point: TracePoint) => sizeOf(point) > size;
+  return sampledMs(
+    points.slice(points.findIndex(isLarge), points.findLastIndex(isLarge)),
+    usualMs,
+    size,
+  );
+}
+
+function areEven(pauses: readonly Pause[]): boolean {
+  const lengths = pauses.map(({ from, to }) => to - from).sort((a, b) => a - b);
   const quarter = Math.floor(lengths.length / 4);
-  return lengths.at(-1 - quarter)! < BURSTS.spread * lengths[quarter] &&
-    reportedMs < BURSTS.mostShare * lengths.length * lengths[quarter];
+  return lengths.length > 2 && lengths.at(-1 - quarter)! < BURSTS.spread * lengths[quarter];
 }
 
 /**
@@ -140,16 +145,27 @@ export function holdsIn(
   const rests = (value: number) =>
     Math.abs(value) <= (hasRested ? REST_SHARE * peak : OFF_SHARE * peakInScale) ||
     hasStandby && isNear(value, lowest);
-  // A sensor that reports around the clock, or repeats its zeros, does not fall silent by resting.
+
+  // A sensor that reports around the clock does not fall silent because its value is low.
+  const stretches = stretchesOf(points, ended);
   const reportedMs = sampledMs(points, usualMs, Infinity);
-  const isCut = ended.length === 0 && points.length > 0 &&
-    !isLong({ value: 0, from: start, to: firstOf(points[0]) });
-  const isAroundTheClock = longestStretchMs(points, usualMs, ended) >
-    (isCut ? AROUND_THE_CLOCK.cutMs : AROUND_THE_CLOCK.wholeMs);
-  const repeatsZeros = sampledMs(points, usualMs, 0) > Math.max(HOUR_MS, reportedMs / 3);
+  const stretchMs = reportedMs / stretches.length;
+  const restedMs = ended.reduce(
+    (sum, { value, from, to }) => sum + (rests(value) ? to - from : 0),
+    0,
+  );
+  const isCut = points.length > 0 && !isLong({ value: 0, from: start, to: firstOf(points[0]) });
+  const { wholeMs, cutMs, mostRestShare } = AROUND_THE_CLOCK;
+  const isAroundTheClock = stretchMs > wholeMs ||
+    reportedMs > (isCut ? cutMs : wholeMs) && restedMs < mostRestShare * reportedMs;
+  const reportsLow = (value: number) =>
+    sampledMs(points, usualMs, Math.abs(value) + LOW_SHARE * peakInScale) > HOUR_MS / 2;
+  // Nor does one that goes on reporting between its runs, as a fridge's plug does.
+  const reportsRests = (value: number) =>
+    stretches.reduce((sum, own) => sum + sampledBetweenMs(own, usualMs, 2 * Math.abs(value)), 0) >
+      Math.max(HOUR_MS, reportedMs / 3);
   const isSampled = (value: number) =>
-    isEven && (repeatsZeros || isAroundTheClock &&
-        sampledMs(points, usualMs, Math.abs(value) + LOW_SHARE * peakInScale) > HOUR_MS / 2);
+    isEven && (isAroundTheClock && reportsLow(value) || reportsRests(value));
 
   // One silence that ends at rest may be a power cut. Several are the way in which the device runs,
   // and so is that of a device with hardly any readings.
@@ -164,8 +180,11 @@ export function holdsIn(
   const others =
     ended.filter(({ value, next }) => !rests(value) && !(rests(next!.min) && rests(next!.max)))
       .length;
-  const sendsBursts = others > 2 &&
-    (others > ended.length / 3 || areBetweenBursts(ended, reportedMs));
+  const isPeriodic = stretchMs < BURSTS.longestMs && areEven(ended);
+  // A pump on a timer also reports briefly at even times, but it reaches zero only as it stops.
+  const passes = pauses.filter((pause) => !isUnusual(pause) && rests(pause.value)).length;
+  const sendsBursts = others > Math.max(2, ended.length / 3) ||
+    isPeriodic && others > (passes > ended.length ? 0 : 2);
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));
   const reportsChanges = !isEven || switches.length > points.length / 2 || isSchedule(points);
@@ -175,7 +194,11 @@ export function holdsIn(
     if (to - from > LONGEST_HOLD_MS) return { to: from, isLevel: false, isWrongClock: true };
     const isSteady = isUnusual(pause) && rests(value) && !isSampled(value) ||
       runsInSilence && runs.has(pause);
-    if (isLong(pause) && (sendsBursts || !isSteady)) return { to: from + usualMs, isLevel: false };
+    // The wait for the next burst would outweigh all bursts before it has become long.
+    const awaitsBurst = isPeriodic && sendsBursts && !pause.next && isUnusual(pause);
+    if (awaitsBurst || isLong(pause) && (sendsBursts || !isSteady)) {
+      return { to: from + usualMs, isLevel: false };
+    }
     return isSteady || reportsChanges
       ? { to, isLevel: true }
       : { to, isLevel: false, sampleMs: usualMs };

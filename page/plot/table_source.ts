@@ -284,7 +284,7 @@ class ColumnReader {
   #mixesDevices(by: readonly string[]): boolean {
     const { table, source, devices: { known } } = this;
     const { items: usual } = selected(table, { ...source, by: undefined });
-    return table.items.length === 0 && usual.length > 0 ||
+    return usual.some((name) => !table.items.includes(name)) ||
       new Set(known.map(namer(by, known))).size < known.length;
   }
 

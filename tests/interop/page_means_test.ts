@@ -16,7 +16,7 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
        rollups: [{table: plugs_hourly, every: 1h, by: [_topic], values: [power]}]}
     - {filter: mixed/+, table: mixed, retention_period: 30d, columns: {power: REAL},
        rollups: [{table: mixed_hourly, every: 1h, by: [], values: [power]}]}
-    - {filter: tags/+, table: tags, columns: {id: TEXT, power: REAL}}
+    - {filter: tags/+, table: tags, columns: {id: TEXT, room: TEXT, power: REAL}}
     - {filter: meters/+, table: meters, columns: {power: REAL}}
     - filter: probe/+
       table: probe
@@ -55,7 +55,10 @@ values:
   );
   for (const [i, id] of [..."abab"].entries()) {
     database.prepare("INSERT INTO tags (_topic, _received_at, doc) VALUES ('tags/x', ?, ?)")
-      .run(recent + i + (i >> 1) * MINUTE, JSON.stringify({ id, power: i % 2 * 100 }));
+      .run(
+        recent + i + (i >> 1) * MINUTE,
+        JSON.stringify({ id, room: "hall", power: i % 2 * 100 }),
+      );
   }
   database.exec("COMMIT");
   await start.broker.startAgain();
@@ -122,9 +125,11 @@ values:
   });
 
   await t.step("a line of several devices has the mean of readings", async () => {
-    await show("mixed", old, old + DAY);
-    await browser.until("#plot .figures", "mean of readings 438max");
-    await show("tags&by=", recent, recent + HOUR);
-    await browser.until("#plot .figures", "mean of readings 50max");
+    for (const by of ["", "room"]) {
+      await show("mixed", old, old + DAY);
+      await browser.until("#plot .figures", "mean of readings 438max");
+      await show(`tags&by=${by}`, recent, recent + HOUR);
+      await browser.until("#plot .figures", "mean of readings 50max");
+    }
   });
 });

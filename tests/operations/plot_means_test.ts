@@ -305,3 +305,39 @@ Deno.test("a printer rests after its only print, and so does an inverter after a
   ]);
   assert.equal(inBuckets(solar, T0 + 30 * DAY, HOUR).totals.gapMs, 4 * (12 * HOUR - 5 * MINUTE));
 });
+
+Deno.test("a fridge's plug reports between its runs, so its silences are gaps", () => {
+  const fridge = (days) => steps(T0, T0 + days * DAY, 5 * MINUTE, (i) => i % 12 < 4 ? 90 : 0.5);
+  const hourOf = ([at]) => Math.floor((at - T0) % DAY / HOUR);
+  const dead = fridge(1).filter((each) => hourOf(each) < 13 && ![3, 4].includes(hourOf(each)));
+  assert.equal(inBuckets(dead, T0 + DAY, 2 * MINUTE).totals.avg.toFixed(0), "30");
+  const byDay = fridge(7).filter((each) => hourOf(each) < 18);
+  assert.equal(inBuckets(byDay, T0 + 7 * DAY, 5 * MINUTE).totals.avg.toFixed(0), "30");
+});
+
+Deno.test("a machine rests, although it reports a low value for long before or after a run", () => {
+  const run = (day, hours, valueOf) => {
+    const [from, to] = [8, 8 + hours].map((hour) => T0 + day * DAY + hour * HOUR);
+    return [...steps(from, to, MINUTE, valueOf), [to, 0]];
+  };
+  const machines = {
+    washer: [0, 2, 4, 6].flatMap((day) => run(day, 4, (i) => i < 120 ? 500 + i % 7 : 0)),
+    "delayed washer": [0, 2, 4].flatMap((day) => run(day, 6, (i) => i < 240 ? 0 : 500 + i % 7)),
+    computer: [[0, 9], [1, 33], [3, 9], [4, 9]]
+      .flatMap(([day, hours]) => run(day, hours, (i) => i % 1_440 < 540 ? 100 + i % 21 : 6)),
+  };
+  for (const [name, history] of Object.entries(machines)) {
+    assert.equal(inBuckets(history, T0 + 7 * DAY, 15 * MINUTE).totals.gapMs, 0, name);
+  }
+});
+
+Deno.test("long bursts count alone, but a pump on a timer rests between its runs", () => {
+  const meanOf = (valueOf) => {
+    const history = steps(T0, T0 + DAY, 2 * HOUR, (n) => n)
+      .flatMap(([at, n]) => steps(at, at + 10 * MINUTE, 20_000, (i) => valueOf(i, n)));
+    return inBuckets(history, T0 + 23 * HOUR, 2 * MINUTE).totals.avg;
+  };
+  assert.equal(meanOf((i, n) => i % 4 < 2 && (i < 29 || n === 4) ? 6 : 0).toFixed(0), "3");
+  // The pump has lost one last message. Its true mean without that gap is 69.
+  assert(Math.abs(meanOf((i, n) => i < 29 || n === 4 ? 750 : 0) - 69) < 3);
+});
