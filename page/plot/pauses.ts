@@ -29,8 +29,12 @@ const SAMPLED_SPREAD = 2.5;
 const AROUND_THE_CLOCK = { wholeMs: 20 * HOUR_MS, cutMs: 6 * HOUR_MS, mostRestShare: 0.2 };
 /** A sampled sensor goes on reporting within this share of its peak from its value in a silence. */
 const LOW_SHARE = 0.1;
-/** The pauses between bursts differ by less than `spread`. */
-const BURSTS = { spread: 1.1, longestMs: HOUR_MS };
+/** A hard-working fridge still rests for this share of its time. */
+const BETWEEN_RUNS_SHARE = 0.125;
+/** A machine that reports only while it works waits no longer than this for a delayed start. */
+const LONGEST_DELAY_MS = 5 * HOUR_MS;
+/** The pauses between bursts differ by less than `spread`. A pump may lose a share of its last messages. */
+const BURSTS = { spread: 1.1, longestMs: HOUR_MS, lostShare: 0.1 };
 /** A radio sensor repeats each reading within this time. */
 const LONGEST_REPEAT_MS = 2_000;
 
@@ -160,12 +164,14 @@ export function holdsIn(
     reportedMs > (isCut ? cutMs : wholeMs) && restedMs < mostRestShare * reportedMs;
   const reportsLow = (value: number) =>
     sampledMs(points, usualMs, Math.abs(value) + LOW_SHARE * peakInScale) > HOUR_MS / 2;
-  // Nor does one that goes on reporting between its runs, as a fridge's plug does.
+  // Nor does one that goes on reporting between its runs, as a fridge's plug does, or idles for hours.
   const reportsRests = (value: number) =>
     stretches.reduce((sum, own) => sum + sampledBetweenMs(own, usualMs, 2 * Math.abs(value)), 0) >
-      Math.max(HOUR_MS, reportedMs / 3);
+      Math.max(HOUR_MS, BETWEEN_RUNS_SHARE * reportedMs);
+  const reportsIdle = (value: number) =>
+    stretches.some((own) => sampledMs(own, usualMs, 2 * Math.abs(value)) > LONGEST_DELAY_MS);
   const isSampled = (value: number) =>
-    isEven && (isAroundTheClock && reportsLow(value) || reportsRests(value));
+    isEven && (isAroundTheClock && reportsLow(value) || reportsRests(value) || reportsIdle(value));
 
   // One silence that ends at rest may be a power cut. Several are the way in which the device runs,
   // and so is that of a device with hardly any readings.
@@ -184,7 +190,8 @@ export function holdsIn(
   // A pump on a timer also reports briefly at even times, but it reaches zero only as it stops.
   const passes = pauses.filter((pause) => !isUnusual(pause) && rests(pause.value)).length;
   const sendsBursts = others > Math.max(2, ended.length / 3) ||
-    isPeriodic && others > (passes > ended.length ? 0 : 2);
+    isPeriodic &&
+      others > (passes > ended.length ? 0 : Math.max(2, BURSTS.lostShare * ended.length));
   // A timer switches at even times, so its pauses alone look like those of a sampled sensor.
   const switches = pauses.filter(({ value, next }) => next && rests(value) !== rests(next.last));
   const reportsChanges = !isEven || switches.length > points.length / 2 || isSchedule(points);

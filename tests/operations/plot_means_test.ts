@@ -341,3 +341,27 @@ Deno.test("long bursts count alone, but a pump on a timer rests between its runs
   // The pump has lost one last message. Its true mean without that gap is 69.
   assert(Math.abs(meanOf((i, n) => i < 29 || n === 4 ? 750 : 0) - 69) < 3);
 });
+
+Deno.test("a polled device's outage is a gap, also if it runs rarely or nearly always", () => {
+  const devices = {
+    heater: [333, (i) => i % 144 >= 84 && i % 144 < 108 ? 2_000 : 0],
+    inverter: [955, (i) => Math.max(0, -3_000 * Math.cos(i / 144 * Math.PI))],
+    freezer: [68, (i) => i % 12 < 9 ? 90 : 0],
+  };
+  for (const [name, [mean, valueOf]] of Object.entries(devices)) {
+    const outage = T0 + (name === "heater" ? 14 : 19) * HOUR;
+    const history = steps(T0, T0 + 2 * DAY, 5 * MINUTE, valueOf)
+      .filter(([at]) => at < outage || at >= outage + DAY);
+    const { avg } = inBuckets(history, T0 + 2 * DAY, 5 * MINUTE).totals;
+    assert(Math.abs(avg - mean) < 1, `${name}: ${avg}`);
+  }
+});
+
+Deno.test("a pump on a timer rests, although it loses a few of a week's last messages", () => {
+  const history = steps(T0, T0 + 7 * DAY, 2 * HOUR, (n) => n).flatMap(([at, n]) => [
+    ...steps(at, at + 30 * MINUTE, 30_000, (i) => 745 + i % 9),
+    ...n % 30 === 10 ? [] : [[at + 30 * MINUTE, 0]],
+  ]);
+  const { avg } = inBuckets(history, T0 + 7 * DAY, 15 * MINUTE).totals;
+  assert(Math.abs(avg / 187 - 1) < 0.05, String(avg));
+});
