@@ -23,14 +23,16 @@ import { clientsView, refusedView } from "./views/clients.ts";
 import { unmutedCount } from "./views/alerts.ts";
 import { alertsView } from "./views/alerts_tab.ts";
 import { bridgesView } from "./views/bridges.ts";
+import { brokerView } from "./views/broker.ts";
 import { exchangesView } from "./views/exchanges.ts";
 import { gatewaysView } from "./views/gateways.ts";
 import { tablesView } from "./views/tables.ts";
-import { overviewView, storageView } from "./views/overview.ts";
+import { overviewView } from "./views/overview.ts";
 import { attentionCount } from "./views/problems.ts";
 import { queuesView } from "./views/queues.ts";
 import { remedyOf } from "./views/remedies.ts";
 import { savedView } from "./views/saved.ts";
+import { storageView } from "./views/storage.ts";
 import { topicsView } from "./views/topics.ts";
 import { usersView } from "./views/users.ts";
 
@@ -40,6 +42,7 @@ const VIEWS = new Map<string, () => Content>(Object.entries({
   topics: topicsView,
   tables: tablesView,
   saved: savedView,
+  broker: brokerView,
   clients: clientsView,
   gateways: gatewaysView,
   users: usersView,

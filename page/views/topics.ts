@@ -137,11 +137,7 @@ function gistOf(row: TopicRow): string {
 }
 
 /** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */
-export function recentTopics(): Content {
-  if (!state.me.payloads) {
-    return state.me.link &&
-      h("p.about", { key: "recent" }, closedNote("Messages are hidden", PAYLOADS));
-  }
+function recentTopics(): Content {
   if (!state.me.messages) return undefined;
   const { body } = feed<ListPage<TopicRow>>("recent", "topics?filter=%23&sort=-at&page_size=4");
   // The cards are in the order of their names, so that a new message does not move them.
