@@ -1,4 +1,4 @@
-// Reads and changes the file in which the page saves routes, alert rules and descriptions of values.
+// Reads and changes the file in which the page saves routes, alert rules, values and devices.
 import { closedNote, code, SAVING } from "./closed.ts";
 import { closeDialog, notify } from "./dialogs.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
@@ -37,6 +37,14 @@ export interface SavedValue
   readonly plausible?: readonly string[];
 }
 
+/** An entry of `devices`. */
+export interface SavedDevice {
+  readonly id: string;
+  readonly name?: string;
+  readonly hidden?: boolean;
+  readonly topics?: readonly string[];
+}
+
 export interface SavedRetention {
   readonly table: string;
   readonly retention_period: string;
@@ -52,6 +60,7 @@ interface Saved {
   readonly tables: readonly SavedTable[];
   readonly rules: readonly SavedRule[];
   readonly values?: readonly SavedValue[];
+  readonly devices?: readonly SavedDevice[];
   /** The tables that have lost their last route, and go on storing until a restart. */
   readonly removed_at_restart: readonly string[];
   /** What the database's copy has, while the file is missing. */
@@ -67,6 +76,7 @@ type Edit =
   | { change: "replace-rule"; name: string; rule: RuleKeys; was: RuleKeys }
   | { change: "remove-rule"; name: string }
   | { change: "set-value" | "remove-value"; value: SavedValue }
+  | { change: "set-device" | "remove-device"; device: SavedDevice }
   | { change: "put-back" | "discard-copy" }
   | { change: "delete-table"; table: string; delete_rows: true };
 
@@ -75,6 +85,7 @@ const REMOVALS: Partial<Record<Edit["change"], string>> = {
   "remove-route": "Remove",
   "remove-rule": "Remove",
   "remove-value": "Remove",
+  "remove-device": "Remove",
   "discard-copy": "Discard",
   "delete-table": "Delete for good",
 };

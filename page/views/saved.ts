@@ -19,6 +19,7 @@ import { receiversSection } from "./alert_receivers.ts";
 import { otherRules, savedRules } from "./alert_rules.ts";
 import { entryButton, entryLine, itemList, tableLink } from "./entries.ts";
 import { missingFile } from "./missing_file.ts";
+import { savedDevices } from "./saved_devices.ts";
 import { savedValues } from "./saved_values.ts";
 
 const UNTIL_RESTART = "goes on storing until the broker restarts";
@@ -159,6 +160,7 @@ function savedLists(): Content {
     ),
     savedRules(),
     savedValues(),
+    savedDevices(),
     removedTables(),
     h(
       "p.about",

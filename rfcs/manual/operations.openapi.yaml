@@ -1457,7 +1457,7 @@ paths:
         "5XX": {$ref: "#/components/responses/Refused"}
     post:
       tags: [monitoring]
-      summary: Save one change of a route, a retention, a rule or a value, and apply it.
+      summary: Save one change of a route, a retention, a rule, a value or a device, and apply it.
       description: >-
         It needs the same rights as deleting data. A refusal has a `reason`, and its `error` is invalid, not_found, conflict,
         deletes_rows or not_stored. The body may have 64 KiB.
@@ -1469,7 +1469,7 @@ paths:
               type: object
               required: [change]
               properties:
-                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, set-value, remove-value, put-back, discard-copy, delete-table]}
+                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, set-value, remove-value, set-device, remove-device, put-back, discard-copy, delete-table]}
                 route:
                   type: object
                   description: >-
@@ -1483,6 +1483,12 @@ paths:
                 rule: {type: object, description: "For add-rule and replace-rule, with the keys of a rule in a configuration."}
                 was: {type: object, description: "For replace-rule, the rule as it was listed. If it has changed since, the status is 409."}
                 value: {type: object, description: "For set-value and remove-value, an entry of values. Its topic, field and by identify it."}
+                device:
+                  type: object
+                  required: [id]
+                  description: >-
+                    For set-device and remove-device, an entry of devices. set-device changes only the keys that it names. An empty
+                    name or topics, or hidden as false, removes that key. If the configuration has the id, the status is 409.
                 retained:
                   type: boolean
                   description: >-
@@ -2945,6 +2951,7 @@ components:
                     name: {type: string}
                     rule: {type: object, properties: {devices: {type: array, items: {type: string}}}, additionalProperties: {type: string}}
               values: {type: array, items: {type: object}, description: "The saved entries of values, if there are any."}
+              devices: {type: array, items: {type: object}, description: "The saved entries of devices, if there are any."}
               removed_at_restart:
                 type: array
                 items: {type: string}

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
 import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
+import { ENTRY_LISTS } from "./edits/saved.ts";
 import {
   columnsOf,
   type IngestTable,
@@ -39,7 +40,7 @@ const CHANNEL_RETENTION = [
   "dlq_retention_bytes",
 ];
 
-/** Takes only the routes, the rules and the descriptions of values. */
+/** Takes only the routes, the rules, the values and the devices. */
 export function editsInForce(
   running: ConfigurationPair,
   now: ConfigurationPair,
@@ -55,7 +56,7 @@ export function editsInForce(
   next.emptyFile = now.settings.emptyFile;
   takeIngest(next, running.configuration, now, room);
   takeAlerts(next, now.settings);
-  next.lists.set("values", now.settings.list("values"));
+  for (const key of ENTRY_LISTS) next.lists.set(key, now.settings.list(key));
   return next;
 }
 

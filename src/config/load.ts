@@ -10,6 +10,7 @@ import { checkIngest } from "./checks/ingest.ts";
 import { checkLimits } from "./checks/limits.ts";
 import { checkPostgresqlNames } from "./checks/postgresql.ts";
 import { checkStorage } from "./checks/storage.ts";
+import { checkDevices } from "./checks/devices.ts";
 import { checkValues } from "./checks/values.ts";
 import type { Configuration } from "./configuration.ts";
 import { NEEDS_LOGIN } from "./defaults/listeners.ts";
@@ -118,6 +119,7 @@ export function* loadingConfiguration(
   checkBridges(settings, findings);
   checkIngest(settings, findings);
   checkValues(settings, findings);
+  checkDevices(settings, findings);
   checkAlerts(settings, findings);
   if (findings.stopsAStart) {
     if (openFiles) new NamedFiles(settings).check(options.readFile, findings);

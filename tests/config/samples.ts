@@ -170,6 +170,7 @@ export function documentWith(
   }
   if (key.path.startsWith("broker.auth.jwt.")) completeTokens(root, tree, last);
   if (key.path.startsWith("alerts.rules.*.")) completeRule(root, tree, last);
+  if (key.path.startsWith("devices.")) tree.set(last === "id" ? "name" : "id", "sample");
   return write(root, 0);
 }
 

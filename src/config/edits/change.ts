@@ -1,11 +1,14 @@
 /** The changes that the page can ask for, and the list of what is saved. */
+import { idOfDevice } from "../resolve/devices.ts";
 import { type Block, routesIn, type Settings } from "../settings.ts";
 import { asJson } from "../values/kinds.ts";
 import { reason } from "../walk.ts";
-import { editsFileOf, savedRules, savedTables, savedValues } from "./saved.ts";
+import { editsFileOf, savedEntries, savedRules, savedTables } from "./saved.ts";
 
-/** A route, a rule or an entry of `values`, with the keys that it has in a configuration. */
+/** A route, a rule or an entry of a list, with the keys that it has in a configuration. */
 export type SavedKeys = Readonly<Record<string, unknown>>;
+
+export type DeviceKeys = SavedKeys & { readonly id: string };
 
 export type FileChange =
   | { readonly change: "add-route"; readonly route: SavedKeys }
@@ -23,7 +26,10 @@ export type FileChange =
   | { readonly change: "remove-rule"; readonly name: string }
   /** The entry's `topic`, `field` and `by` say which one it replaces or removes. */
   | { readonly change: "set-value"; readonly value: SavedKeys }
-  | { readonly change: "remove-value"; readonly value: SavedKeys };
+  | { readonly change: "remove-value"; readonly value: SavedKeys }
+  /** It changes only the keys that it names. */
+  | { readonly change: "set-device"; readonly device: DeviceKeys }
+  | { readonly change: "remove-device"; readonly device: DeviceKeys };
 
 export type EditsChange =
   | FileChange
@@ -87,6 +93,10 @@ export function writtenKeys({ settings }: Block): SavedKeys {
   );
 }
 
+export function keysAsJson({ settings }: Block): SavedKeys {
+  return Object.fromEntries(settings.entries().map(([name, setting]) => [name, asJson(setting)]));
+}
+
 /** @param written the settings as the files have them, with those that wait for a restart */
 export function listOfSaved(written: Settings, inForce: Settings) {
   const retention = (block: Block) => ({
@@ -94,9 +104,9 @@ export function listOfSaved(written: Settings, inForce: Settings) {
     retention_period: block.settings.get("retention_period")!.text,
   });
   const kept = new Set(routesIn(written).map((route) => route.text("table")));
-  const values = savedValues(written).map(({ settings }) =>
-    Object.fromEntries(settings.entries().map(([name, setting]) => [name, asJson(setting)]))
-  );
+  const values = savedEntries(written, "values").map(keysAsJson);
+  const devices = savedEntries(written, "devices")
+    .map((entry) => ({ id: idOfDevice(entry), ...keysAsJson(entry) }));
   return {
     file: editsFileOf(written),
     tables: [...savedTables(written).values()].map((routes) => ({
@@ -107,6 +117,7 @@ export function listOfSaved(written: Settings, inForce: Settings) {
     rules: savedRules(written)
       .map((rule) => ({ name: rule.name, rule: writtenKeys(rule) })),
     ...values.length > 0 && { values },
+    ...devices.length > 0 && { devices },
     removed_at_restart: [...savedTables(inForce).keys()].filter((table) => !kept.has(table)),
   };
 }

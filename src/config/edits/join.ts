@@ -1,7 +1,7 @@
 /**
- * Adds the routes, rules and values of the edits file to the main file's document. Operators write that file
- * through the page and root reads it too, so it is joined only after variables and includes have been
- * expanded, and can set no other key.
+ * Adds the routes, rules, values and devices of the edits file to the main file's document.
+ * Operators write that file through the page and root reads it too, so it is joined only after
+ * variables and includes have been expanded, and can set no other key.
  */
 import type { Steps } from "../../platform/async/steps.ts";
 import { lookUp, put } from "../defaults/draft.ts";
@@ -9,14 +9,14 @@ import type { ReadFile } from "../named_files.ts";
 import { pathOf, unreadable } from "../walk.ts";
 import { type DocumentNode, type MapNode, readingDocument } from "../yaml/document.ts";
 import type { Findings, Place } from "../yaml/finding.ts";
-import { EDITS_KEY } from "./saved.ts";
+import { EDITS_KEY, ENTRY_LISTS } from "./saved.ts";
 
 /** This holds more than a thousand rules or routes. */
 export const LARGEST_EDITS_BYTES = 256 * 1024;
 
 const [LF, CR] = [0x0a, 0x0d];
 
-const ONLY = "this file holds only ingest.routes, alerts.rules and values";
+const ONLY = "this file holds only ingest.routes, alerts.rules, values and devices";
 
 /** A missing file is empty. */
 export function readEdits(file: string, readFile: ReadFile): Uint8Array {
@@ -37,15 +37,17 @@ export function* joinEdits(root: MapNode, readFile: ReadFile, findings: Findings
   const place = { file, line: 0, column: 0 };
   const before = findings.all.length;
   const document = yield* editsDocument(place, readFile, findings);
-  const top = entriesOf(document, ["ingest", "alerts", "values"], findings);
+  const top = entriesOf(document, ["ingest", "alerts", ...ENTRY_LISTS], findings);
   const routes = entriesOf(top.get("ingest"), ["routes"], findings).get("routes");
   const rules = entriesOf(top.get("alerts"), ["rules"], findings).get("rules");
   if (routes !== undefined && routes.form !== "list") {
     findings.add(routes.place, "ingest.routes", "is no list; begin each route with a dash");
   }
-  const values = top.get("values");
-  if (values !== undefined && values.form !== "list") {
-    findings.add(values.place, "values", "is no list; begin each entry with a dash");
+  for (const key of ENTRY_LISTS) {
+    const list = top.get(key);
+    if (list !== undefined && list.form !== "list") {
+      findings.add(list.place, key, "is no list; begin each entry with a dash");
+    }
   }
   if (rules !== undefined && rules.form !== "map") {
     findings.add(rules.place, "alerts.rules", "is no mapping; write a mapping of rule names");
@@ -54,7 +56,10 @@ export function* joinEdits(root: MapNode, readFile: ReadFile, findings: Findings
   if (routes?.form === "list" && routes.items.length > 0) {
     append(sectionAt(root, "ingest", place), "routes", routes);
   }
-  if (values?.form === "list" && values.items.length > 0) append(root, "values", values);
+  for (const key of ENTRY_LISTS) {
+    const list = top.get(key);
+    if (list?.form === "list" && list.items.length > 0) append(root, key, list);
+  }
   // Subscriptions, channels and ACL rules for alerts must not depend on whether a rule is saved.
   const alerts = sectionAt(root, "alerts", place);
   if (rules !== undefined) append(alerts, "rules", rules);

@@ -7,9 +7,9 @@ import { ChangeRefused, type FileChange, writtenKeys } from "./change.ts";
 import { withComments } from "./comments.ts";
 import { nodeOf, under } from "./nodes.ts";
 import { parsing } from "./parsing.ts";
-import { isSaved } from "./saved.ts";
+import { ENTRY_LISTS, type EntryList, isSaved } from "./saved.ts";
+import { removeDevice, SavedEntries, setDevice } from "./saved_entries.ts";
 import { routesTo, SavedRoutes } from "./saved_routes.ts";
-import { SavedValues } from "./saved_values.ts";
 
 const HEADING = "# The web page saves its tables and alerts here. " +
   "Keep this file with the configuration.\n";
@@ -45,8 +45,8 @@ class EditsDocument {
     return under(under(this.#root, "alerts", YAMLMap), "rules", YAMLMap);
   }
 
-  values(): SavedValues {
-    return new SavedValues(under(this.#root, "values", YAMLSeq), this.settings);
+  entries(key: EntryList): SavedEntries {
+    return new SavedEntries(key, under(this.#root, key, YAMLSeq), this.settings);
   }
 
   /** @param other a document whose comments are kept too */
@@ -57,9 +57,11 @@ class EditsDocument {
       if (!isCollection(list) || list.items.length > 0) continue;
       this.#root.setIn(path, Object.assign(new Scalar(""), { type: Scalar.PLAIN }));
     }
-    // Releases before this key refuse it, even if it is empty.
-    const values = this.#root.get("values");
-    if (isCollection(values) && values.items.length === 0) this.#root.delete("values");
+    // Releases before these keys refuse them, even if they are empty.
+    for (const key of ENTRY_LISTS) {
+      const list = this.#root.get(key);
+      if (isCollection(list) && list.items.length === 0) this.#root.delete(key);
+    }
     const text = yield* withComments(this.#text, this.#unchanged, this.#printed());
     return other === undefined ? text : yield* withComments(other.#text, text, text);
   }
@@ -82,14 +84,18 @@ export function* rewritten(text: string, settings: Settings, change: FileChange)
   if ("name" in change) changeRules(document.rules(), settings, change);
   else if (change.change === "add-route") document.routes().add(change.route);
   else if (change.change === "remove-route") document.routes().remove(change.table, change.filter);
-  else if (change.change === "set-value") document.values().set(change.value);
-  else if (change.change === "remove-value") document.values().remove(change.value);
-  else document.routes().setRetention(change.table, change.retention_period);
+  else if (change.change === "set-value") document.entries("values").set(change.value);
+  else if (change.change === "remove-value") document.entries("values").remove(change.value);
+  else if (change.change === "set-device") {
+    setDevice(document.entries("devices"), settings, change.device);
+  } else if (change.change === "remove-device") {
+    removeDevice(document.entries("devices"), change.device);
+  } else document.routes().setRetention(change.table, change.retention_period);
   return yield* document.text();
 }
 
 /**
- * Adds the routes, rules and values of a lost file to what has been saved since.
+ * Adds the routes, rules, values and devices of a lost file to what has been saved since.
  * @throws ChangeRefused
  */
 export function* withCopy(
@@ -102,7 +108,7 @@ export function* withCopy(
   const document = yield* EditsDocument.read(text, settings);
   const lost = yield* EditsDocument.read(copy, ofCopy);
   document.routes().addAll(lost.routes());
-  document.values().addAll(lost.values());
+  for (const key of ENTRY_LISTS) document.entries(key).addAll(lost.entries(key));
   const rules = document.rules();
   for (const pair of lost.rules().items) {
     const name = isScalar(pair.key) ? pair.key.value : pair.key;

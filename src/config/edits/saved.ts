@@ -4,6 +4,11 @@ import { markIn } from "./missing.ts";
 
 export const EDITS_KEY = "broker.operations.edits_file";
 
+/** The top-level lists that the edits file may have too. They change no table and no rule. */
+export const ENTRY_LISTS = ["values", "devices"] as const;
+
+export type EntryList = typeof ENTRY_LISTS[number];
+
 export function editsFileOf(settings: Settings): string | undefined {
   return settings.at(EDITS_KEY)?.text;
 }
@@ -36,6 +41,6 @@ export function savedRules(settings: Settings): Block[] {
   return rulesIn(settings).filter((rule) => isSaved(settings, rule));
 }
 
-export function savedValues(settings: Settings): Block[] {
-  return settings.list("values").filter((entry) => isSaved(settings, entry));
+export function savedEntries(settings: Settings, key: EntryList): Block[] {
+  return settings.list(key).filter((entry) => isSaved(settings, entry));
 }

@@ -6,6 +6,7 @@ import { ALERT_KEYS } from "./alerts.ts";
 import { AUTH_KEYS } from "./auth.ts";
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
+import { DEVICE_KEYS } from "./devices.ts";
 import { HTTP_KEYS } from "./http.ts";
 import { LISTENER_KEYS } from "./listeners.ts";
 import { AMQP_KEYS } from "./amqp.ts";
@@ -30,6 +31,7 @@ const ROWS = [
   ...AMQP_KEYS,
   ...INGEST_KEYS,
   ...VALUE_KEYS,
+  ...DEVICE_KEYS,
   ...ALERT_KEYS,
 ] as const;
 

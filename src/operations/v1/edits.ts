@@ -1,4 +1,4 @@
-/** The route `edits`, which lists and changes the routes, rules and values that the page has saved. */
+/** The route `edits`, which lists and changes what the page has saved. */
 import { ChangeRefused, type EditsChange, type EditsStore } from "../../config/edits/change.ts";
 import { EDITS_KEY } from "../../config/edits/saved.ts";
 import { failureResponse, HttpError, jsonResponse } from "../../listeners/http/message.ts";
@@ -18,13 +18,15 @@ const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
   "remove-rule": ["name"],
   "set-value": ["value"],
   "remove-value": ["value"],
+  "set-device": ["device"],
+  "remove-device": ["device"],
   "put-back": [],
   "discard-copy": [],
   "delete-table": ["table"],
 };
 
 /** The other keys of a change hold texts. */
-const OBJECTS = ["route", "rule", "was", "value"];
+const OBJECTS = ["route", "rule", "was", "value", "device"];
 
 const WITH_RETAINED = ["add-route", "add-rule", "replace-rule", "put-back"];
 
@@ -93,6 +95,9 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
       throw new ChangeRefused("invalid", "a route needs filter and table as texts");
     }
   }
+  if ("device" in change && (typeof change.device.id !== "string" || change.device.id === "")) {
+    throw new ChangeRefused("invalid", "a device needs its id as a text");
+  }
   const isNested = ([key, value]: [string, unknown]) =>
     key !== "devices" && typeof value === "object";
   if ("rule" in change && Object.entries(change.rule).some(isNested)) {
@@ -116,4 +121,5 @@ function describe(change: EditsChange, logged: Record<string, string | number>):
   }
   if ("rule" in change) logged.rule = JSON.stringify(change.rule);
   if ("value" in change) logged.value = JSON.stringify(change.value);
+  if ("device" in change) logged.device = JSON.stringify(change.device);
 }

@@ -7,10 +7,11 @@ import { MARK, markIn, waitsBeside, withoutMark } from "../../config/edits/missi
 import { tableWithRoutes } from "../../config/edits/route_keys.ts";
 import {
   editsFileOf,
+  ENTRY_LISTS,
   ownTables,
+  savedEntries,
   savedRules,
   savedTables,
-  savedValues,
 } from "../../config/edits/saved.ts";
 import { routesByTable, routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import { Serial } from "../../platform/async/serial.ts";
@@ -61,7 +62,7 @@ export class EditsCopy {
   /** Returns the copy if it waits beside a file with this text. A missing file has none. */
   waitingBeside(text: string): FileCopy | undefined {
     const copy = this.#copy;
-    const isWorthIt = copy && (copy.tables.length + copy.rules.length > 0 || copy.hasValues);
+    const isWorthIt = copy && (copy.tables.length + copy.rules.length > 0 || copy.hasEntries);
     return isWorthIt && waitsBeside(copy, markIn(text)) ? copy : undefined;
   }
 
@@ -108,7 +109,8 @@ export class EditsCopy {
     const isReplaced = text !== "" && text !== this.#copy?.text && !this.waitingBeside(text);
     const rules = savedRules(written).map(({ name }) => name);
     const tables = [...savedTables(written).keys()];
-    const copy = { text, tables, rules, ...savedValues(written).length > 0 && { hasValues: true } };
+    const hasEntries = ENTRY_LISTS.some((key) => savedEntries(written, key).length > 0);
+    const copy = { text, tables, rules, ...hasEntries && { hasEntries } };
     if (isReplaced) rows.push(copies.row(TOPIC, copy));
     if (rows.length > 0) await storeRows(provider, rows);
     if (isReplaced) this.#copy = copy;

@@ -31,6 +31,10 @@ import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
 /** The YAML library needs up to this many bytes for each byte of a file that it edits. */
 const MEMORY_FACTOR = 150;
 
+/** The start of a key's path, which says nothing to somebody who sees only one entry. */
+const ENTRY_PATH =
+  /^(alerts\.rules|(values|devices)\[\d+\]|ingest\.routes\[\d+\](\.rollups\[\d+\])?)\./;
+
 type SavedChange = FileChange | { readonly change: "put-back" };
 
 interface SaveDeps {
@@ -199,7 +203,7 @@ function inTermsOfForm(change: SavedChange, faults: readonly ConfigurationFault[
   }
   return faults.slice(0, 3).map(({ text }) =>
     ("name" in change ? text.replace(`alerts.rules.${change.name}.`, "") : text)
-      .replace(/^(alerts\.rules|values\[\d+\]|ingest\.routes\[\d+\](\.rollups\[\d+\])?)\./, "")
+      .replace(ENTRY_PATH, "")
   ).join(". ");
 }
 

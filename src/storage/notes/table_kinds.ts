@@ -63,7 +63,7 @@ export const TABLE_WILL = noteKind({
 export const EDITS_COPY = noteKind({
   store: EDITS_NOTES,
   topics: /^file$/,
-  shape: fields({ text, tables: listOf(text), rules: listOf(text) }, { hasValues: flag }),
+  shape: fields({ text, tables: listOf(text), rules: listOf(text) }, { hasEntries: flag }),
   effect: "a missing file of the page cannot be put back",
 });
 
