@@ -2,9 +2,9 @@
 import { longestUsualPause } from "../../src/operations/topics/measurements.ts";
 import { shownNumber } from "../../src/topics/descriptions.ts";
 import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
-import { type Content, h } from "../dom.ts";
 import { decimalsOf, exact, fullTime, inLegend } from "../figures.ts";
 import { converts } from "./described.ts";
+import { legendMean, MEAN_LABELS, meanNote } from "./legend_mean.ts";
 import { outlierNote } from "./outlier_note.ts";
 import { extentOf, FEWEST_POINTS, scaleOf } from "./outliers.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
@@ -17,36 +17,6 @@ function silences(points: readonly TracePoint[]): boolean[] {
     ? Infinity
     : Math.max(60_000, longestUsualPause(pauses));
   return [false, ...pauses.map((ms) => ms > longest)];
-}
-
-const MEAN_LABELS = { exact: "mean", estimate: "mean (estimate)", readings: "mean of readings" };
-
-/** Several lines count by their times if all have a mean over time, and else by their readings. */
-function legendMean(traces: readonly Trace[]): number {
-  const isOverTime = meanOf(traces) !== "readings";
-  const parts = traces.flatMap(({ points, totals }) => {
-    if (isOverTime) return { mean: totals!.avg!, weight: totals!.ms! };
-    // Thinned points have every peak, but not the count and the mean.
-    if (totals?.avg !== undefined && !totals.ms) return { mean: totals.avg, weight: totals.count };
-    return points.map(({ sum, count }) => ({ mean: sum / count, weight: count }));
-  });
-  const all = parts.reduce((sum, { weight }) => sum + weight, 0);
-  return parts.reduce((sum, { mean, weight }) => sum + mean * weight, 0) / all;
-}
-
-/** The mean says nothing about the gaps, so it is noted if they are more than this share of the time. */
-const NOTABLE_GAPS = 0.05;
-
-function gapNote(traces: readonly Trace[]): Content {
-  const [ms, gapMs] = (["ms", "gapMs"] as const)
-    .map((key) => traces.reduce((sum, { totals }) => sum + (totals?.[key] ?? 0), 0));
-  const share = gapMs / (ms + gapMs);
-  return share > NOTABLE_GAPS && meanOf(traces) !== "readings" &&
-    h(
-      "p.about",
-      null,
-      `The mean leaves out gaps, which are ${Math.floor(100 * share)}% of the time.`,
-    );
 }
 
 /** Returns the ends of a level piece of line. They are no readings, and so have no count. */
@@ -174,7 +144,7 @@ export function linesPicture(
       return format(value, decimalsOfMean(value));
     },
     below: [
-      hasOneUnit && gapNote(traces),
+      hasOneUnit && meanNote(traces, (mean) => inLegend(mean, decimalsOfMean(mean))),
       marks.map((mark) => outlierNote(mark.line, mark, fullTime(mark.point.at))),
     ],
   };

@@ -51,14 +51,15 @@ export function withMeanOverTime(
     return { value: reading.last, from, to, next };
   });
   const holds = holdsIn(pauses, points, span.from).map((hold, i) => {
-    const { value, next } = pauses[i];
+    const { value, from, next } = pauses[i];
     const end = Math.min(next ? firstOf(next) : Infinity, span.to);
     const gapMs = hold.isWrongClock ? 0 : Math.max(0, end - Math.max(hold.to, span.from));
+    const silentMs = hold.isSilence ? Math.max(0, hold.to - Math.max(from, span.from)) : 0;
     // The line needs the width of a bucket to reach the next point.
     const levelTo = Math.min(hold.to, (next?.at ?? Infinity) - Math.max(1, bucketMs));
     // A sample that is about alone in its bucket says nothing of the next bucket.
     const isSpot = 2 * (hold.sampleMs ?? 0) >= bucketMs;
-    return { value, to: hold.to, gapMs, isSpot, levelTo, isLevel: hold.isLevel };
+    return { value, to: hold.to, gapMs, silentMs, isSpot, levelTo, isLevel: hold.isLevel };
   });
   const earlier = before && holds.shift();
   // A lone reading before a gap has no time, and the earlier value must not be the whole mean.
@@ -84,6 +85,7 @@ export function withMeanOverTime(
   const count = points.reduce((sum, { count }) => sum + count, 0);
   const avg = whole.ms > 0 ? whole.value : points.at(-1)?.value;
   const gapMs = holds.reduce((sum, { gapMs }) => sum + gapMs, earlier?.gapMs ?? 0);
+  const silentMs = holds.reduce((sum, { silentMs }) => sum + silentMs, opening?.silentMs ?? 0);
   // The plot must show what takes the mean beyond all of its readings.
   const { min, max } = extentOf(points);
   const isShown = opening?.isLevel || whole.value < min || whole.value > max;
@@ -93,6 +95,6 @@ export function withMeanOverTime(
     opening: opening && isShown && opening.levelTo > span.from
       ? { raw: opening.value, from: span.from, to: opening.levelTo }
       : undefined,
-    totals: { count, avg, ms: Math.max(1, whole.ms), gapMs, isEstimate },
+    totals: { count, avg, ms: Math.max(1, whole.ms), gapMs, silentMs, isEstimate },
   };
 }

@@ -56,6 +56,8 @@ export interface Hold {
   readonly isLevel: boolean;
   /** The device's usual pause, if it is only waiting for its next sample. */
   readonly sampleMs?: number;
+  /** True if the pause is far longer than usual, so that the device may also have been off the air. */
+  readonly isSilence?: boolean;
   readonly isWrongClock?: boolean;
 }
 
@@ -206,8 +208,7 @@ export function holdsIn(
     if (awaitsBurst || isLong(pause) && (sendsBursts || !isSteady)) {
       return { to: from + usualMs, isLevel: false };
     }
-    return isSteady || reportsChanges
-      ? { to, isLevel: true }
-      : { to, isLevel: false, sampleMs: usualMs };
+    const isLevel = isSteady || reportsChanges;
+    return { to, isLevel, sampleMs: isLevel ? undefined : usualMs, isSilence: isUnusual(pause) };
   });
 }

@@ -54,13 +54,14 @@ export interface Trace {
   readonly lastTimes?: readonly number[];
   /**
    * The figures of all readings, if the points do not show them. With `ms`, `avg` is the mean over
-   * so much time, and otherwise that of the readings. It leaves out `gapMs`.
+   * so much time, and otherwise that of the readings. It leaves out `gapMs`, and includes `silentMs`.
    */
   readonly totals?: {
     count: number;
     avg?: number;
     ms?: number;
     gapMs?: number;
+    silentMs?: number;
     isEstimate?: boolean;
   };
   /** The conditions that select the device's rows, if the values are a table's column. */

@@ -17,6 +17,7 @@ Deno.test("a measurement's plot shows the mean over time", async (t) => {
     - {filter: mixed/+, table: mixed, retention_period: 30d, columns: {power: REAL},
        rollups: [{table: mixed_hourly, every: 1h, by: [], values: [power]}]}
     - {filter: tags/+, table: tags, columns: {id: TEXT, room: TEXT, power: REAL}}
+    - {filter: fridges/+, table: fridges, columns: {power: REAL}}
     - {filter: meters/+, table: meters, columns: {power: REAL}}
     - filter: probe/+
       table: probe
@@ -49,6 +50,7 @@ values:
   [[-4, 0], [2, 2_000], [6, 0], [14, 2_000]]
     .forEach(([hour, power]) => insert("meters/heater", recent + hour * HOUR, power));
   for (let i = 0; i < 72; i++) insert("meters/dead", recent + i * 5 * MINUTE, 90 + i % 2);
+  for (let i = 0; i < 12; i++) insert("fridges/dead", recent + i * 5 * MINUTE, i < 8 ? 90 : 0);
   const single = database.prepare("INSERT INTO probe (_topic, _received_at, doc) VALUES (?, ?, ?)");
   [10, null, 20].forEach((payload, i) =>
     single.run("probe/a", recent + i * 20 * MINUTE, JSON.stringify({ payload }))
@@ -110,6 +112,14 @@ values:
   await t.step("the plot says how much time the mean leaves out", async () => {
     await show("meters&topic=meters/dead", recent, recent + DAY);
     await browser.until("#plot", "gaps, which are 75% of the time");
+  });
+
+  await t.step("a silence that holds is named, beside the mean of readings", async () => {
+    await show("fridges", recent, recent + DAY);
+    await browser.until("#plot", "silences, which are 96% of the time.* readings, which is 60\\.");
+    await show("fridges", recent, recent + HOUR);
+    await browser.until("#plot .figures", "mean 60max");
+    assert.doesNotMatch(await browser.evaluate("plot.innerText"), /readings/);
   });
 
   await t.step("lines of different units have no common figures", async () => {
