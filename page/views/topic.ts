@@ -1,4 +1,4 @@
-// The view of one topic: its last message, its plot and its stored records.
+// The view of one topic: its plot, its last message and its stored records.
 import {
   isLabel,
   isSideline,
@@ -512,9 +512,9 @@ export function topicView(topic: string): Content {
       body?.has_retained && badge("retained", "good"),
     ], body && buttons(body)),
     !body && waiting(answer),
+    plot,
     body && lastMessage(body),
     body?.omits_amqp && amqpNote(),
-    plot,
     !stored && offer,
     rows,
     stored && [storedRecords(body), offer],

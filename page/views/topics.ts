@@ -1,4 +1,8 @@
-import { isLabel, measuredFirst } from "../../src/operations/topics/measurements.ts";
+import {
+  isLabel,
+  measuredFirst,
+  soundsLikeState,
+} from "../../src/operations/topics/measurements.ts";
 import { beforeNul } from "../../src/operations/topics/values.ts";
 import { closedNote, closedView, MESSAGES, PAYLOADS } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
@@ -119,21 +123,25 @@ function rowsBelow(topic: string, depth: number): Content {
   ];
 }
 
-/** Returns the measured values of a JSON object, because its start rarely has them. */
+/** Returns what a JSON object measures or says of its state, because its start rarely has that. */
 function gistOf(row: TopicRow): string {
-  const numbers: [name: string, value: number][] = [];
+  const numbers: [name: string, text: string][] = [];
+  let doc: unknown;
   try {
-    JSON.parse(beforeNul(payloadText(row)), (name, value) => {
-      if (typeof value === "number" && /^\D/.test(name) && !isLabel(name)) {
-        numbers.push([name, value]);
-      }
+    doc = JSON.parse(beforeNul(payloadText(row)), (name, value) => {
+      if (typeof value === "number") numbers.push([name, inHeadline(value)]);
       return value;
     });
   } catch {
     return payloadText(row);
   }
-  return numbers.sort(([a], [b]) => measuredFirst(a, b)).slice(0, 2)
-    .map(([name, value]) => `${name} ${inHeadline(value)}`).join(" · ") || payloadText(row);
+  // A state further down, such as that of an update, is seldom the device's own.
+  const states = Object.entries(doc ?? {}).filter(([name, value]) =>
+    typeof value === "boolean" || typeof value === "string" && value !== "" && soundsLikeState(name)
+  );
+  return [...numbers, ...states].filter(([name]) => /^\D/.test(name) && !isLabel(name))
+    .sort(([a], [b]) => measuredFirst(a, b)).slice(0, 2)
+    .map(([name, value]) => `${name} ${value}`).join(" · ") || payloadText(row);
 }
 
 /** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */
