@@ -5,7 +5,7 @@ import { dropRemovedCharts } from "./chart.ts";
 import { closeDialog } from "./dialogs.ts";
 import { type Content, h, patch } from "./dom.ts";
 import { clockTime, duration } from "./figures.ts";
-import { type Problem, type Status, statusFeed } from "./plots.ts";
+import { type Status, statusFeed } from "./plots.ts";
 import {
   change,
   dropUndrawn,
@@ -18,9 +18,9 @@ import {
   state,
   takeToken,
 } from "./state.ts";
+import { tabs, viewsOfTab } from "./tabs.ts";
 import { channelsView, readersView } from "./views/channels.ts";
 import { clientsView, refusedView } from "./views/clients.ts";
-import { unmutedCount } from "./views/alerts.ts";
 import { alertsView } from "./views/alerts_tab.ts";
 import { bridgesView } from "./views/bridges.ts";
 import { brokerView } from "./views/broker.ts";
@@ -30,7 +30,6 @@ import { tablesView } from "./views/tables.ts";
 import { overviewView } from "./views/overview.ts";
 import { attentionCount } from "./views/problems.ts";
 import { queuesView } from "./views/queues.ts";
-import { remedyOf } from "./views/remedies.ts";
 import { savedView } from "./views/saved.ts";
 import { storageView } from "./views/storage.ts";
 import { topicsView } from "./views/topics.ts";
@@ -58,27 +57,6 @@ const VIEWS = new Map<string, () => Content>(Object.entries({
 /** After this time without a response, the page shows the broker as unreachable. */
 const GONE_AFTER_MS = 8_000;
 
-function tab(name: string, current: string, problems: readonly Problem[] = []): Content {
-  const worst = name === "alerts" && !state.gone && unmutedCount() > 0
-    ? "critical"
-    : problems.find((problem) => remedyOf(problem)[0] === name)?.severity;
-  return (name !== "bridges" || state.me?.bridges || worst !== undefined) &&
-    (name !== "exchanges" || state.me?.amqp) &&
-    (name !== "users" || state.me?.users) && (name !== "gateways" || state.me?.gateways) &&
-    (name !== "saved" || state.me?.edits_file) &&
-    h(
-      "a",
-      { href: `#${name}`, "aria-current": name === current && "page" },
-      name[0].toUpperCase() + name.slice(1),
-      worst &&
-        h("span.dot", {
-          class: worst === "critical" ? "bad" : "warn",
-          role: "img",
-          "aria-label": "needs attention",
-        }),
-    );
-}
-
 function header(view: string, status: Status | undefined): Content {
   const { me, gone, paused } = state;
   const [word, tone] = gone
@@ -105,7 +83,8 @@ function header(view: string, status: Status | undefined): Content {
         { viewBox: "0 0 16 16", "aria-hidden": "true" },
         h("path", { d: "M2 11c3 0 3-6 6-6s3 6 6 6" }),
       ),
-      h("h1", { id: "broker" }, status?.id ?? "saguin"),
+      h("h1", null, status?.id ?? "saguin"),
+      tabs(view),
       h("span.quiet", { id: "about" }, about.filter(Boolean).join(" · ")),
       h("span.dot", { class: tone }),
       h("span", { id: "updated", role: "status" }, word),
@@ -115,23 +94,8 @@ function header(view: string, status: Status | undefined): Content {
         paused ? "Resume" : "Pause",
       ),
     ),
-    h(
-      "nav",
-      { "aria-label": "Views" },
-      [...VIEWS.keys()].map((name) => tab(name, view, gone ? [] : status?.problems)),
-    ),
+    viewsOfTab(view),
   );
-}
-
-let shownTab: Element | null = null;
-
-/** Scrolls a phone's row of tabs to the tab that has just become the current one. */
-function showCurrentTab(): void {
-  const tab = document.querySelector<HTMLElement>("nav [aria-current]");
-  if (tab === null || tab === shownTab || !state.me) return;
-  shownTab = tab;
-  const row = tab.parentElement!;
-  row.scrollLeft = tab.offsetLeft - (row.clientWidth - tab.offsetWidth) / 2;
 }
 
 function draw(): void {
@@ -161,7 +125,6 @@ function draw(): void {
   const dialog = document.querySelector("dialog")!;
   if (asking && !dialog.open) dialog.showModal();
   if (!asking && dialog.open) dialog.close();
-  showCurrentTab();
   dropRemovedCharts();
   dropUndrawn();
   readWhatIsDue();

@@ -145,7 +145,7 @@ export function whyNoLines(): Content {
 function refusalText({ code, message, status = 0 }: RouteError): string {
   const reason = message.replace(/\.$/, "");
   // Without a code, the failure is that of the link or of a proxy.
-  if (code === undefined) return `${reason}. Look under Saved whether the change was made.`;
+  if (code === undefined) return `${reason}. Look under Settings whether the change was made.`;
   if (code === "deletes_rows") return `If you save this, ${reason}.`;
   return `${status < 500 ? "Not saved" : "Saving failed"}: ${reason}.`;
 }

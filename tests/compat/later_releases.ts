@@ -2,6 +2,7 @@
 import { VERSION } from "../../src/version.ts";
 import { type Exception, fewer, SLOW_RABBITMQ } from "./exception.ts";
 import { KILLED_MIGRATION, NOT_BLACK_BOX } from "./first_two_releases.ts";
+import { CARDS_UNDER_TOPICS, CHARTS_VIEW, VIEWS_IN_TABS } from "./page_tabs.ts";
 import { PRESELECTED_TOPIC } from "./page_wording.ts";
 
 export const LATER_NOT_BLACK_BOX = {
@@ -88,6 +89,9 @@ export const KILLED_CONVERSION_WITHOUT_LINE: Exception = {
 };
 
 export const LATER_EXCEPTIONS: readonly Exception[] = [
+  VIEWS_IN_TABS,
+  CHARTS_VIEW,
+  CARDS_UNDER_TOPICS,
   PRESELECTED_TOPIC,
   SLOW_RABBITMQ,
   KILLED_MIGRATION,

@@ -5,6 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
+import { ROW_OF_TABS } from "./page_tabs.ts";
 import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, NAME_OF_A_PIN } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -17,6 +18,7 @@ export const RELEASE_0AE012C6: Release = {
     "ingest/plant.ts": "It has a further operator.",
   },
   exceptions: [
+    ROW_OF_TABS,
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS,

@@ -5,6 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
+import { ROW_OF_TABS } from "./page_tabs.ts";
 import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -17,6 +18,7 @@ export const RELEASE_169433F4: Release = {
     "../src/platform/log/log.ts": "It describes an error that has no message.",
   },
   exceptions: [
+    ROW_OF_TABS,
     FOLDED_YAML,
     ...LATER_EXCEPTIONS,
     SLOW_START,

@@ -9,6 +9,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
+import { CHART_OF_CLIENTS, ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
 import {
   FOLDED_YAML,
   FOLDED_YAML_OF_SENSORS,
@@ -37,6 +38,9 @@ export const RELEASE_1C7A1F63: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
+    ROW_OF_TABS,
+    WIDTH_OF_CHARTS,
+    CHART_OF_CLIENTS,
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),

@@ -10,6 +10,7 @@ import {
   withVersion,
 } from "./later_releases.ts";
 import type { Exception, Replacement } from "./exception.ts";
+import { ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
 import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, NAME_OF_A_PIN } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -66,9 +67,11 @@ export const RELEASE_391B364C: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
-    // This release no longer has the test that `KILLED_MIGRATION` switches off.
+    ROW_OF_TABS,
+    WIDTH_OF_CHARTS,
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,
+    // This release no longer has the test that `KILLED_MIGRATION` switches off.
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...UNKNOWN_BD_SEQ,
     withVersion("0.5.0"),

@@ -5,6 +5,7 @@ import {
   LATER_NOT_BLACK_BOX,
   SLOW_START,
 } from "./later_releases.ts";
+import { ROW_OF_TABS } from "./page_tabs.ts";
 import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -19,6 +20,7 @@ export const RELEASE_3D60CF96: Release = {
     "ingest/plant.ts": "It can start another command.",
   },
   exceptions: [
+    ROW_OF_TABS,
     FOLDED_YAML,
     ...LATER_EXCEPTIONS,
     SLOW_START,

@@ -1,6 +1,7 @@
 /** What differs between the tests of release 6d4f713 and today's executable. */
 import { type Exception, fewer, SLOW_RABBITMQ } from "./exception.ts";
 import { NOT_BLACK_BOX, SHARED_EXCEPTIONS } from "./first_two_releases.ts";
+import { CHARTS_VIEW, VIEWS_IN_TABS } from "./page_tabs.ts";
 import { PAGE_BUTTONS } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -157,6 +158,8 @@ export const RELEASE_6D4F713: Release = {
     "support/broker_process.ts": "It has further options.",
   },
   exceptions: [
+    VIEWS_IN_TABS,
+    CHARTS_VIEW,
     SLOW_RABBITMQ,
     ...SHARED_EXCEPTIONS,
     ...CHANGES_OF_THE_BROKER,

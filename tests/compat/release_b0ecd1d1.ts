@@ -10,6 +10,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
+import { CHART_OF_CLIENTS, ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
 import {
   NAME_OF_A_PIN,
   PICKED_STATES,
@@ -39,6 +40,9 @@ export const RELEASE_B0ECD1D1: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
+    ROW_OF_TABS,
+    WIDTH_OF_CHARTS,
+    CHART_OF_CLIENTS,
     ...LATER_EXCEPTIONS.filter((exception) => !INCLUDED.includes(exception)),
     KILLED_CONVERSION_WITHOUT_LINE,
     ...PICKED_STATES,

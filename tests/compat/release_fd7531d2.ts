@@ -9,6 +9,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
+import { CHART_OF_CLIENTS, ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
 import { NAME_OF_A_PIN, PRESELECTED_TOPIC, RANGE_OF_A_RULE } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -28,6 +29,9 @@ export const RELEASE_FD7531D2: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
+    ROW_OF_TABS,
+    WIDTH_OF_CHARTS,
+    CHART_OF_CLIENTS,
     ...LATER_EXCEPTIONS.filter((exception) => !INCLUDED.includes(exception)),
     withVersion("0.8.0"),
     CURRENT_GATEWAYS,

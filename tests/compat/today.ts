@@ -11,6 +11,8 @@ export const TODAY = fileURLToPath(new URL("../../", import.meta.url));
  * for the content that was read, whose `git hash-object` begins as given.
  */
 const REWRITTEN_HELPERS = [
+  ["interop/page_clicks.mjs", "51e334b9", "It has the driver's click."],
+  ["interop/page_driver.mjs", "5f65a031", "It opens a view's tab before it clicks the view."],
   ["upgrade/contents.ts", "13fc8461", "It lists a further release."],
 ];
 

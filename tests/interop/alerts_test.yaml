@@ -19,7 +19,7 @@ tests:
             exp_annotations:
               summary: "retention of events has passed the reader mqtt:van-7 by 30 records"
               description: >-
-                If the reader will return, give the channel longer retention. If not, forget it under Readers
+                If the reader will return, give the channel longer retention. If not, forget it under Broker > Readers
                 on the page, or POST to /v1/actions/forget-reader (both need broker.operations.actions):
                 {"channel": "events", "reader": "mqtt:van-7"}
 

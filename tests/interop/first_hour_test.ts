@@ -146,7 +146,8 @@ Deno.test("the first hour ends with a line for each room, and the devices notice
       await browser.until("#plot", "values 9,\\d+[^]*mean of 24 h, from the rollup");
       assert.deepEqual([await lines(), await browser.texts("#plot .warn")], [ROOMS, []]);
       await browser.screenshot(`${SHOTS}first-hour-year-${width}.png`);
-      const rows = "new Set([...document.querySelectorAll('nav a')].map((a) => a.offsetTop)).size";
+      const rows =
+        "new Set([...document.querySelectorAll('#tabs a')].map((a) => a.offsetTop)).size";
       const layout = await browser.evaluate(`[${rows}, document.documentElement.scrollWidth]`);
       assert.deepEqual(layout, [1, width]);
     }

@@ -3,6 +3,7 @@
 import { createInterface } from "node:readline";
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
+import { clickOn } from "./page_clicks.mjs";
 
 const require = createRequire(process.env.PLAYWRIGHT);
 const { chromium } = require("playwright-core");
@@ -83,7 +84,7 @@ const commands = {
     await matching.waitFor({ timeout: 60_000 });
     return await matching.innerText();
   },
-  click: ({ selector }) => page.locator(selector).first().click(),
+  click: ({ selector }) => clickOn(page, selector),
   hover: ({ selector }) => page.locator(selector).first().hover(),
   /** Drags the mouse or a finger over the first fifth of an element. */
   async drag({ selector, finger }) {

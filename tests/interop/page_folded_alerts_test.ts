@@ -35,7 +35,9 @@ Deno.test("the overview folds the alerts of a rule, and keeps its problems in si
   assert.equal(await browser.text("[aria-label=Alerts] h2"), "2,101 alerts are firing");
   assert.match(`${await browser.texts("#alerts a")}`, /^firing\s*Alert leak: [^,]*$/);
   await assertProblemsInSight();
+  await browser.click("nav a[href='#broker']");
   await browser.until("[data-series=connected] .reading", "1 offline");
+  await browser.click("nav a[href='#overview']");
 
   await browser.click(line);
   await browser.until(list, "more firing, besides the first 1000");

@@ -96,7 +96,8 @@ Deno.test("the page in a browser", async (t) => {
     async () => {
       Deno.mkdirSync(SHOTS, { recursive: true });
       const views = {
-        overview: "Disk left",
+        overview: "Needs attention",
+        broker: "Disk left",
         topics: "<img src=x",
         clients: "<img src=x",
         refused: "intruder\\\\u0001",
@@ -111,7 +112,7 @@ Deno.test("the page in a browser", async (t) => {
         await browser.open({ url, ...ADA, width, height: 844 });
         for (const [name, text] of Object.entries(views)) {
           await browser.evaluate(`location.hash = "${name}"`);
-          await browser.until("nav [aria-current]", name.slice(1, 6));
+          await browser.until(`nav [aria-current][href='#${name.split("?")[0]}']`, ".");
           if (name === "topics") {
             for (const topic of ["plant", "plant/press"]) {
               await browser.click(
@@ -139,7 +140,7 @@ Deno.test("the page in a browser", async (t) => {
   );
 
   await t.step("a new plot has the width of its place before the next frame", async () => {
-    await view("overview");
+    await view("broker");
     await browser.until("[data-series=connected]", "Connected");
     // The observer runs as soon as uPlot has sized the plots, so no frame can correct them first.
     const [page, excess] = await browser.evaluate<[Width, number[]]>(`new Promise((resolve) => {
@@ -169,7 +170,7 @@ Deno.test("the page in a browser", async (t) => {
   await t.step(
     "plots reach back before the restart, with scale, time and the pointed value",
     async () => {
-      await view("overview");
+      await view("broker");
       await browser.hover("[data-series=connected] .u-over");
       await browser.until("[data-series=connected] .reading", "^77at .*\\d\\d:\\d\\d$");
       assert.equal(await browser.text("[data-series=connected] .scale"), "80");
@@ -316,7 +317,10 @@ Deno.test("the page in a browser", async (t) => {
 
   await t.step("a broker that is gone is said to be, until it is back", async () => {
     await browser.open({ url, ...ADA });
-    await browser.until("main", "Bridge headquarters is down[^]*Disk left");
+    await view("broker");
+    await browser.until("main", "Disk left");
+    await view("overview");
+    await browser.until("main", "Bridge headquarters is down");
     await broker.kill();
     await browser.until("#gone", "The broker does not answer");
     assert.match(await browser.text("#problems"), /^What needs attention is not known/);

@@ -55,6 +55,7 @@ ingest:
 
   await t.step("one click leads to a plot, which zooms", async () => {
     await browser.open({ url: link });
+    await browser.click("nav a[href='#topics']");
     await browser.click(`.recent a[title='${KILN}']`);
     await browser.until("#plot .figures", "max 480values 80");
     assert.doesNotMatch(await browser.evaluate("location.href"), /token/);
@@ -118,6 +119,7 @@ ingest:
     };
     for (const width of [390, 1280]) {
       await browser.open({ url: link, width, height: 844 });
+      await browser.click("nav a[href='#topics']");
       await shown("latest", width, ".recent", "<img src=x");
       await go("topics", { topic: KILN });
       await shown("topic", width, "main", "max 480[^]*Stored records");

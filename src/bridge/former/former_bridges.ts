@@ -133,7 +133,7 @@ export class FormerBridges {
         ? "messages, which cannot be read"
         : some(messages, "waiting message");
       const text = `Bridge ${bridge} is not configured, so nothing sends its ${left}. ` +
-        "Put it back under that name, or drop it under Bridges on the page";
+        "Put it back under that name, or drop it under Broker > Bridges on the page";
       return warning("former_bridge", bridge, text);
     });
   }

@@ -32,7 +32,7 @@ export function formerWarning(
   const change = moved === undefined ? "is not configured" : `is configured in provider ${moved}`;
   const removal = isClosed
     ? `delete the data of provider ${provider}, which nothing uses`
-    : "drop it under Channels on the page";
+    : "drop it under Broker > Channels on the page";
   const letters = former.stores.find(({ channel, entries }) =>
     channel === name + DEAD_LETTER_SUFFIX && entries > 0
   );

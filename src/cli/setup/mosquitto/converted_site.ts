@@ -114,7 +114,9 @@ function accessNotes({ converted, takeUsers }: SiteListeners, aclFile: string | 
     );
   }
   if (converted.some(({ plugin }) => plugin?.source?.name === "users")) {
-    notes.push("The users of dynamic security are now under Users on the page. Add devices there.");
+    notes.push(
+      "The users of dynamic security are now under Settings > Users on the page. Add devices there.",
+    );
   }
   if (aclFile) {
     notes.push(`Rights are now in ${aclFile}. Give a new user its roles there, under users.`);

@@ -1,0 +1,71 @@
+/** How the tests of releases with a tab for each view find their way on today's page. */
+import type { Exception } from "./exception.ts";
+
+const reason = "the page's wording or layout";
+const CLICKS = import.meta.resolve("../interop/page_clicks.mjs");
+
+const clickOnTab = (view: string) => `await browser.click("nav a[href='#${view}']");`;
+
+export const VIEWS_IN_TABS: Exception = {
+  file: "interop/page_driver.mjs",
+  reason,
+  detail: "Several views share a tab, which is opened first.",
+  replace: [
+    ["page.locator(selector).first().click()", "clickOn(page, selector)"],
+    ["const require =", `import { clickOn } from "${CLICKS}";\nconst require =`],
+  ],
+};
+
+export const CHARTS_VIEW: Exception = {
+  file: "interop/page_test.ts",
+  reason,
+  detail: "The broker's charts have a view of their own, and a link is known by its address.",
+  replace: [
+    [`overview: "Disk left",`, `overview: "Needs attention", broker: "Disk left",`],
+    [
+      `"nav [aria-current]", name.slice(1, 6)`,
+      '`nav [aria-current][href=\'#${name.split("?")[0]}\']`, "."',
+    ],
+    [`view("overview");\n      await browser.hover`, `view("broker");\n      await browser.hover`],
+    [
+      `await browser.until("main", "Bridge headquarters is down[^]*Disk left");`,
+      `await view("broker");
+    await browser.until("main", "Disk left");
+    await view("overview");
+    await browser.until("main", "Bridge headquarters is down");`,
+    ],
+  ],
+};
+
+export const CARDS_UNDER_TOPICS: Exception = {
+  file: "interop/page_topics_test.ts",
+  reason,
+  detail: "Only the view Topics has the cards of the latest messages.",
+  replace: ["await browser.click(`.recent", `await shown("latest",`]
+    .map((step) => [step, `${clickOnTab("topics")}\n${step}`]),
+};
+
+export const ROW_OF_TABS: Exception = {
+  file: "interop/first_hour_test.ts",
+  reason,
+  detail: "The links to a tab's views stand in a row of their own.",
+  replace: [["querySelectorAll('nav a')", "querySelectorAll('#tabs a')"]],
+};
+
+export const WIDTH_OF_CHARTS: Exception = {
+  file: "interop/page_test.ts",
+  reason,
+  detail: "The broker's charts have a view of their own.",
+  replace: [[
+    `view("overview");\n    await browser.until("[data-series`,
+    `view("broker");\n    await browser.until("[data-series`,
+  ]],
+};
+
+const OFFLINE = `await browser.until("[data-series=connected] .reading", "1 offline");`;
+
+export const CHART_OF_CLIENTS: Exception = {
+  ...WIDTH_OF_CHARTS,
+  file: "interop/page_folded_alerts_test.ts",
+  replace: [[OFFLINE, [clickOnTab("broker"), OFFLINE, clickOnTab("overview")].join("\n")]],
+};
