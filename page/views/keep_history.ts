@@ -1,5 +1,10 @@
 // Offers the table that keeps the history of a topic, to save or to copy into the configuration.
-import { type FilterChoice, isMostlyOtherForm } from "../../src/operations/topics/choice.ts";
+import {
+  type FilterChoice,
+  isMostlyOtherForm,
+  isStatusOfSeveral,
+  isStatusTopic,
+} from "../../src/operations/topics/choice.ts";
 import { isSameField } from "../../src/operations/topics/values.ts";
 import { code, howToReload, startWithFile, steps } from "../closed.ts";
 import { copyButton, notify, snippet } from "../dialogs.ts";
@@ -139,6 +144,8 @@ function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): C
         null,
         filter === offer.topic
           ? "This topic"
+          : isStatusOfSeveral(filter)
+          ? ["The status of all such devices, ", code(filter)]
           : filter.endsWith("/#")
           ? ["Everything below ", code(filter.slice(0, -2) || "/")]
           : ["Topics that match ", code(filter)],
@@ -152,11 +159,13 @@ function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): C
       h("span.quiet", null, `${some(topics, "topic")}, ${sizeOf(choice)}`),
     );
   };
+  // Whoever opens a status topic most likely wants it or those of all devices.
+  const rank = ({ filter }: FilterChoice) => Number(!isStatusTopic(filter));
   return choices.length > 1 &&
     h(
       "div.choices",
       { key: "choices", role: "radiogroup", "aria-label": "Topics to keep" },
-      choices.map(line),
+      choices.toSorted((a, b) => rank(a) - rank(b)).map(line),
     );
 }
 

@@ -1,5 +1,6 @@
 // Offers an alert rule for a plot, to save or to copy into the configuration.
 import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
+import { isStatusOfSeveral } from "../../src/operations/topics/choice.ts";
 import {
   differingTags,
   type FieldFacts,
@@ -7,6 +8,7 @@ import {
   isInfluxTag,
   MESSAGES_WITHOUT_REPEAT,
 } from "../../src/operations/topics/device_fields.ts";
+import { matches } from "../../src/topics/filter.ts";
 import { code, howToReload, steps } from "../closed.ts";
 import { copyButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -148,6 +150,27 @@ function ruleNote(source: SelectedTable, rule: RuleKeys): Content {
   );
 }
 
+/** Offers to widen a rule on one status topic to those of all devices that the table stores. */
+function allDevicesButton(
+  { filters }: SelectedTable,
+  { topic = "#" }: RuleKeys,
+  choose: (topic: string) => void,
+): Content {
+  const filter = filters.find((each) => isStatusOfSeveral(each) && matches(each, topic));
+  if (filter === undefined || /[+#]/.test(topic)) return undefined;
+  const onclick = () => {
+    choose(filter);
+    state.draw();
+    // The button goes, so the keyboard must have a place to go on from.
+    document.querySelector<HTMLElement>("dialog [name=topic]")?.focus();
+  };
+  return h(
+    "div.buttons",
+    { key: "all-devices" },
+    h("button", { id: "all-devices", type: "button", onclick }, `Watch all of ${filter}`),
+  );
+}
+
 function howToApply(): Content {
   const { files, alert_rules: rules } = state.me;
   const file = files ? code(files.configuration) : "the configuration file";
@@ -238,6 +261,7 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     const fields = [
       conditionFields(subject, rule, draft, offered, choose, seen),
       scopeFields({ ...usual, ...chosen }, naming, (change) => Object.assign(chosen, change)),
+      allDevicesButton(source, rule, (topic) => chosen.topic = topic),
       ticks.draw(rule, preview, naming),
       previewSection(rule, source, preview),
       silence.draw(rule),

@@ -683,7 +683,7 @@ paths:
                   added: {type: array, items: {type: string}, description: The columns that a saved or removed table gains.}
                   choices:
                     type: array
-                    description: For a single value, the filters from this topic alone to everything below its first level.
+                    description: For a single value, the filters from this topic alone to everything below its first level. Before the last, a status topic also gets one for all such devices.
                     items:
                       type: object
                       properties:

@@ -62,7 +62,7 @@ export async function readStored<T>(
 export async function formerTable(
   provider: ProviderConfiguration | undefined,
   unrouted: ReadonlySet<string>,
-  { firstLevel, key }: { readonly firstLevel: string; readonly key: ValueKey },
+  wanted: { readonly key: ValueKey; isFormer(table: string, topic: string): boolean },
   nowMs: number,
 ): Promise<FormerTable | undefined> {
   const names = [...unrouted].filter((name) => unrouted.has(`${name}_hourly`)).sort();
@@ -73,11 +73,11 @@ export async function formerTable(
       (await data.select(`SELECT _topic, ${time} FROM ${quoted(table)} ORDER BY 2 LIMIT 1`)).at(0);
     const ageOf = (row?: unknown[]) => nowMs - Number(row?.[1] ?? nowMs);
     for (const name of names) {
-      if (!await isAsSuggested(data, name, key)) continue;
+      if (!await isAsSuggested(data, name, wanted.key)) continue;
       const row = await oldest(name, "_received_at");
       const bucket = await oldest(`${name}_hourly`, BUCKET);
-      // The name does not tell the level, because different levels can give the same one.
-      if ((row ?? bucket)?.[0]?.toString().split("/")[0] !== firstLevel) continue;
+      const topic = (row ?? bucket)?.[0]?.toString();
+      if (topic === undefined || !wanted.isFormer(name, topic)) continue;
       return { name, rowsMs: ageOf(row), rollupMs: ageOf(bucket) };
     }
   });

@@ -1,6 +1,7 @@
 /**
  * Suggests the table for topics that each carry one value. There is one for each first level and
  * form, with a column for numbers and one for texts, so no topic decides the type of another.
+ * Status topics that differ in their first level, such as `+/status`, share a further one.
  */
 import { isUtf8 } from "node:buffer";
 import { isSaved } from "../../config/edits/saved.ts";
@@ -10,7 +11,7 @@ import { resolveTable } from "../../config/resolve/table.ts";
 import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
 import { writePeriod } from "../../config/values/units.ts";
 import { matches } from "../../topics/filter.ts";
-import { isMostlyOtherForm } from "./choice.ts";
+import { isMostlyOtherForm, isStatusTopic } from "./choice.ts";
 import type { FormerTable } from "./former_table.ts";
 import { formOf, hasNumber } from "./message_form.ts";
 import type { SeenTopic } from "./seen.ts";
@@ -36,11 +37,17 @@ const MOST_LEVELS = 12;
 /** So many payloads are parsed of the topics that each choice adds. They stand for the rest. */
 const MOST_PARSED = 2_000;
 
-/** Yields the tables that already take single values of this form from below the first level. */
-function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) {
+/** The table for a filter such as `+/status`, which has no first level to be named after. */
+const STATUS_TABLE = "device_status";
+
+const spansTrees = (filter: string) => filter.startsWith("+/") && isStatusTopic(filter);
+
+/** Yields the tables that already take single values of this form by a route that `isOwn` picks. */
+function* existingTables(settings: Settings, isOwn: (filter: string) => boolean, key: ValueKey) {
   for (const [name, routes] of routesByTable(routesIn(settings))) {
-    const isBelow = routes.some((route) => route.text("filter")!.split("/")[0] === firstLevel);
-    if (!isBelow || !routes.every(isPlainRoute)) continue;
+    if (!routes.some((route) => isOwn(route.text("filter")!)) || !routes.every(isPlainRoute)) {
+      continue;
+    }
     const table = resolveTable(name, routes);
     const columns = singleValuesOf(table);
     if (columns?.key !== key || table.unique !== undefined) continue;
@@ -53,17 +60,34 @@ function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) 
   }
 }
 
+/** Programs take the last choice for the whole tree, so the status topics go before it. */
+function widestLast<Choice>(choices: readonly Choice[]): Choice[] {
+  return [...choices.slice(0, -2), ...choices.slice(-2).reverse()];
+}
+
 export class SingleValueTable {
-  /** What the user can choose, from the topic alone to everything below its first level. */
+  /** What the user can choose: those of `#nested`, and then the one for all status topics. */
   readonly filters: readonly string[];
-  readonly firstLevel: string;
+  /** From the topic alone to everything below its first level. Each covers those before it. */
+  readonly #nested: readonly string[];
+  readonly #firstLevel: string;
+  readonly #spansTrees: boolean;
   /** For each filter, its topics and what they add in a day. */
   readonly #daily: Record<"topics" | "messages" | "table" | "otherForm" | "rollup", number>[];
   readonly #parsed: { topics: number; numbers: number }[];
   /** True if a table for several keys would also be named after the first level alone. */
   #sharesName = false;
 
-  constructor(topic: string, readonly key: ValueKey) {
+  /**
+   * @param chosen one of `filters`, if the user has chosen
+   * @param status the filter for the status topics of all such devices
+   */
+  constructor(
+    topic: string,
+    readonly key: ValueKey,
+    private readonly chosen?: string,
+    private readonly status?: string,
+  ) {
     const levels = filterLevels(topic);
     const [first] = levels;
     const below = levels.slice(0, Math.min(MOST_LEVELS, Math.max(1, levels.length - 1)))
@@ -71,8 +95,10 @@ export class SingleValueTable {
     const beside = levels.length === 2 ? [`${first}/+`] : [];
     const own = levels.join("/");
     const wider = first === "+" ? [] : [...beside, ...below];
-    this.filters = [...new Set([own, ...wider])];
-    this.firstLevel = first;
+    this.#nested = [...new Set([own, ...wider])];
+    this.filters = this.#nested.concat(status ?? []);
+    this.#firstLevel = first;
+    this.#spansTrees = status !== undefined && chosen === status && spansTrees(status);
     this.#parsed = this.filters.map(() => ({ topics: 0, numbers: 0 }));
     this.#daily = this.filters.map(() => ({
       topics: 0,
@@ -83,11 +109,26 @@ export class SingleValueTable {
     }));
   }
 
-  /** Counts a topic of the widest filter. A route stores messages of every form, so all count. */
+  #isStatus(topic: string): boolean {
+    return this.status !== undefined && matches(this.status, topic);
+  }
+
+  covers(topic: string): boolean {
+    return matches(this.#nested.at(-1)!, topic) || this.#isStatus(topic);
+  }
+
+  /** Returns true if a removed table with a row of `topic` is the one to bring back. */
+  isFormer(table: string, topic: string): boolean {
+    if (table.startsWith(STATUS_TABLE) && isStatusTopic(topic)) return this.#spansTrees;
+    // The name does not tell the level, because different levels can give the same one.
+    return !this.#spansTrees && topic.split("/")[0] === this.#firstLevel;
+  }
+
+  /** Counts a topic that it `covers`. A route stores messages of every form, so all count. */
   add(seen: SeenTopic, now: number): void {
     const { topic, bytes } = seen;
-    // Each filter covers those before it.
-    const narrowest = this.filters.findLastIndex((filter) => !matches(filter, topic)) + 1;
+    const { length } = this.#nested;
+    const narrowest = this.#nested.findLastIndex((filter) => !matches(filter, topic)) + 1;
     const parsed = this.#parsed[narrowest];
     let share = parsed.numbers / MOST_PARSED;
     // Beyond the parsed topics, a picture is still known by its bytes.
@@ -96,7 +137,7 @@ export class SingleValueTable {
     if (parsed.topics++ < MOST_PARSED) {
       const form = formOf(topic, [seen]) ?? this.key;
       isOtherForm = form !== this.key;
-      this.#sharesName ||= topic.split("/").length <= 2 && form === "other";
+      this.#sharesName ||= narrowest < length && topic.split("/").length <= 2 && form === "other";
       share = Number(hasNumber(seen, this.key));
       parsed.numbers += share;
     }
@@ -105,7 +146,7 @@ export class SingleValueTable {
     const stored = isBinary ? bytes * 4 / 3 : bytes;
     const rowBytes = perDay * (stored + ROW_BYTES + 2 * topic.length);
     const buckets = share * Math.min(24, perDay);
-    for (const daily of this.#daily.slice(narrowest)) {
+    for (const daily of this.#daily.slice(narrowest, length + Number(this.#isStatus(topic)))) {
       daily.topics++;
       daily.messages += perDay;
       daily.table += rowBytes;
@@ -115,8 +156,10 @@ export class SingleValueTable {
   }
 
   #newTable(stored: readonly string[], former: FormerTable | undefined) {
-    const ending = this.key === "value" ? "_values" : this.#sharesName ? "_plain" : "";
-    const name = former?.name ?? tableName([this.firstLevel], stored, ending);
+    const plain = this.#sharesName && !this.#spansTrees ? "_plain" : "";
+    const stem = this.#spansTrees ? STATUS_TABLE : this.#firstLevel;
+    const name = former?.name ??
+      tableName([stem], stored, this.key === "value" ? "_values" : plain);
     // Its former retention is not known, and lines that are pasted delete rows without a question.
     const period = (days: number, ageMs?: number) => periodCovering(days * DAY_MS, ageMs);
     return {
@@ -131,15 +174,15 @@ export class SingleValueTable {
     };
   }
 
-  /** @param chosen one of `filters`, if the user has chosen. The next three are those of `suggestRoute`. */
+  /** The first three parameters are those of `suggestRoute`. */
   suggest(
-    chosen: string | undefined,
     settings: Settings,
     stored: readonly string[],
     isRetained: boolean,
     former?: FormerTable,
   ) {
-    const tables = [...existingTables(settings, this.firstLevel, this.key)];
+    const isBelow = (filter: string) => filter.split("/")[0] === this.#firstLevel;
+    const tables = [...existingTables(settings, this.#spansTrees ? spansTrees : isBelow, this.key)];
     const existing = tables.find(({ rollup }) => rollup) ?? tables.at(0);
     const { name, columns, rollup, periodMs } = existing ?? this.#newTable(stored, former);
     // A table that deletes nothing has no final size, so it is estimated for the usual periods.
@@ -155,8 +198,8 @@ export class SingleValueTable {
       rollup_bytes: Math.round(SLACK * rollupDays * daily.rollup),
     }));
     // A whole tree can be large, so it is never the first suggestion.
-    const filter = chosen ??
-      this.filters[choices.length > 2 && !isMostlyOtherForm(choices[1]) ? 1 : 0];
+    const filter = this.chosen ??
+      this.filters[this.#nested.length > 2 && !isMostlyOtherForm(choices[1]) ? 1 : 0];
     const further = {
       filter,
       table: name,
@@ -183,7 +226,7 @@ export class SingleValueTable {
       route,
       table_in: existing === undefined ? null : existing.isInEdits ? "edits_file" : "configuration",
       ...!existing && former && { comes_back: true },
-      choices,
+      choices: this.status === undefined ? choices : widestLast(choices),
       ...choices[this.filters.indexOf(filter)],
       by: [],
       left_out: [],

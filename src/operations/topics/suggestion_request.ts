@@ -3,12 +3,14 @@ import { Buffer } from "node:buffer";
 import type { Configuration } from "../../config/configuration.ts";
 import { type RouteKeys, tableWithRoutes } from "../../config/edits/route_keys.ts";
 import { ownTables } from "../../config/edits/saved.ts";
+import type { ValueKey } from "../../config/ingest/single_values.ts";
 import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
 import { HttpError } from "../../listeners/http/message.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { matches } from "../../topics/filter.ts";
 import type { OperationsCore } from "../core.ts";
 import { visitAll } from "../v1/listing.ts";
+import { isStatusTopic } from "./choice.ts";
 import type { EarlierMessage } from "./earlier_messages.ts";
 import { formerTable, readStored } from "./former_table.ts";
 import { type GrownTable, grownTable } from "./grown_table.ts";
@@ -18,6 +20,7 @@ import { periodMsOf, removedRoutes } from "./removed_routes.ts";
 import type { SeenTopic, SeenTopics } from "./seen.ts";
 import { filterLevels, isNeighbour, isOfShelly, type Siblings, siblingsOf } from "./siblings.ts";
 import { SingleValueTable } from "./single_value_table.ts";
+import { isStatusFilterOf, StatusFilter } from "./status_filter.ts";
 import type { WantedField } from "./suggested_columns.ts";
 import {
   DAY_MS,
@@ -111,16 +114,24 @@ export class SuggestionRequest {
       const filled = own.filter(({ payload }) => payload.length > 0);
       return await this.#forSeveralKeys(filled, stored, isRetained, field);
     }
-    const table = new SingleValueTable(topic, form);
     const filter = this.query.get("filter") || undefined;
+    const table = new SingleValueTable(topic, form, filter, await this.#statusFilter(form, filter));
     if (filter !== undefined && !table.filters.includes(filter)) {
       throw new HttpError(400, "filter is not among the choices for this topic");
     }
-    const widest = table.filters.at(-1)!;
-    await this.#visit((other) => matches(widest, other), (seen) => table.add(seen, now));
+    await this.#visit((other) => table.covers(other), (seen) => table.add(seen, now));
     const unrouted = new Set(stored).difference(routesByTable(routesIn(this.settings)));
     const former = await formerTable(this.#database, unrouted, table, this.#now);
-    return table.suggest(filter, this.settings, stored, isRetained, former);
+    return table.suggest(this.settings, stored, isRetained, former);
+  }
+
+  async #statusFilter(key: ValueKey, chosen: string | undefined): Promise<string | undefined> {
+    const topic = this.#topic;
+    if (!isStatusTopic(topic)) return undefined;
+    if (chosen !== undefined && isStatusFilterOf(topic, chosen)) return chosen;
+    const guess = new StatusFilter(topic, key);
+    await this.#visit((other) => guess.mayTake(other), (seen) => guess.add(seen));
+    return guess.filter;
   }
 
   #received({ topic, payload, at }: EarlierMessage): ReceivedPayload {
