@@ -218,6 +218,72 @@ paths:
         "200": {$ref: "#/components/responses/AlertsStatus"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/devices:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the devices, worst first.
+      description: It needs no scope of its own. An operator gets what it may read of topics, tables and alerts.
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/filter"}
+        - {name: only, in: query, schema: {enum: [firing, dead, low_battery, hidden]}}
+        - {name: id, in: query, description: "One device, with up to 200 values instead of 12.", schema: {type: string}}
+        - {name: day, in: query, description: "With true, the first 200 rows have the last 24 hours of their first value, if it is saved.", schema: {type: boolean}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [rows, total, matched, counts, loading, overflowed]
+                properties:
+                  rows:
+                    type: array
+                    items:
+                      type: object
+                      required: [id, name, state, topics, low_battery, values]
+                      properties:
+                        id: {type: string}
+                        name: {type: string}
+                        state: {enum: [firing, offline, silent, ok, unknown]}
+                        dead: {enum: [offline, silent, null], description: It is set also while the device fires.}
+                        hidden: {type: boolean}
+                        low_battery: {type: boolean}
+                        battery: {type: [number, "null"], description: In percent.}
+                        last_heard: {type: [string, "null"]}
+                        topics: {type: array, maxItems: 100, items: {type: string}}
+                        alerts: {type: array, maxItems: 20, items: {type: object}}
+                        values:
+                          type: array
+                          items:
+                            type: object
+                            required: [name, value, unit]
+                            properties:
+                              name: {type: string}
+                              value: {description: "A number is in its unit. An invalid value is null."}
+                              unit: {type: [string, "null"]}
+                              label: {type: string}
+                              main: {type: boolean}
+                              topic: {type: string}
+                              field: {type: string}
+                              at: {type: string}
+                              table: {type: string}
+                              column: {type: string}
+                              by: {type: object}
+                              day: {type: array, items: {type: [number, "null"]}}
+                  total: {type: number}
+                  matched: {type: number}
+                  page: {type: number}
+                  limit: {type: number}
+                  took_ms: {type: number}
+                  counts: {type: object}
+                  loading: {type: boolean, description: "Stored messages or rows are still being read, so ask again."}
+                  overflowed: {type: boolean, description: Some devices may be missing.}
+                  unreadable: {type: object, description: "Why a table could not be read, by its name."}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/groups:
     get:
       tags: [monitoring]

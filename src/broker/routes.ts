@@ -104,6 +104,12 @@ export class Routes<Channel extends Destination = Destination> {
     return this.#holders.holder(topic)?.channel;
   }
 
+  /** Returns true for a topic of a queue, or of its dead letters. */
+  holdsJobs(topic: string): boolean {
+    const placement = this.#holders.holder(topic);
+    return placement !== undefined && (placement.deadLetter || placement.channel.kind === "queue");
+  }
+
   touched(filter: string): Channel[] {
     return this.#holders.touched(filter).map((placement) => placement.channel);
   }

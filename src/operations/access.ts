@@ -76,7 +76,7 @@ const OPEN_TO_NAMED = "/metrics";
 
 /**
  * Every user in the password file may read these, whatever its scopes. `/` is the web page, which
- * contains no data itself, and the lists of alerts keep to the scopes of their caller.
+ * contains no data itself, and the lists of alerts and devices keep to the scopes of their caller.
  */
 const OPEN_TO_OPERATORS = [
   "/",
@@ -84,6 +84,7 @@ const OPEN_TO_OPERATORS = [
   "/v1/operations/alerts",
   "/v1/operations/alerts/history",
   "/v1/operations/alerts/status",
+  "/v1/operations/devices",
 ];
 
 function hasNoLimits({ scopes }: Caller): boolean {

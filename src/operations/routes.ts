@@ -8,6 +8,7 @@ import { seesBridgeTopics } from "./access.ts";
 import { Actions } from "./actions.ts";
 import type { AlertRoutes } from "./alerts/routes.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
+import type { DevicesRoute } from "./devices/devices_route.ts";
 import { health } from "./health.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../listeners/http/message.ts";
 import type { Family } from "../platform/exposition.ts";
@@ -95,14 +96,18 @@ export function routesOf(
     loaded ??= import("./tables/routes.ts").then(({ TableRoutes }) =>
       new TableRoutes(broker, deps.ingest, deps.settings, actions, dashboard.topics, deps.alerts)
     );
-  const tables: HttpRoute = {
-    methods: ["GET", "DELETE"],
-    answer: async (call) => (await tableRoutes()).table(call),
+  let devices: Promise<DevicesRoute> | undefined;
+  const devicesRoute = () =>
+    devices ??= import("./devices/devices_route.ts").then(({ DevicesRoute }) =>
+      new DevicesRoute(dashboard, actions, deps.settings)
+    );
+  const ofTables = (route: "table" | "data"): HttpRoute["answer"] => async (call) => {
+    const response = await (await tableRoutes())[route](call);
+    if (call.request.method === "DELETE" && response.status !== 403) (await devices)?.forget();
+    return response;
   };
-  const data: HttpRoute = {
-    methods: ["DELETE"],
-    answer: async (call) => (await tableRoutes()).data(call),
-  };
+  const tables: HttpRoute = { methods: ["GET", "DELETE"], answer: ofTables("table") };
+  const data: HttpRoute = { methods: ["DELETE"], answer: ofTables("data") };
   let ofAlerts: Promise<AlertRoutes> | undefined;
   const alertRoutes = () =>
     ofAlerts ??= import("./alerts/routes.ts").then(({ AlertRoutes }) =>
@@ -166,6 +171,7 @@ export function routesOf(
     ),
     listing("config", ({ request: { query } }) => new ConfigRoute(deps.settings()).answer(query)),
     listing("consumers", () => consumers(broker.channels)),
+    listing("devices", async (call) => (await devicesRoute()).answer(call)),
     listing("groups", () => jsonResponse(200, groups(broker))),
     ["/v1/operations/data", data],
     ["/v1/operations/edits", editsRoute(deps.edits, actions)],

@@ -24,12 +24,20 @@ export function singleValueOf(
 ): { key: ValueKey; value: PayloadValue | null } | undefined {
   if (bytes > Math.min(payload.length, LONGEST_SINGLE_BYTES)) return undefined;
   const document = (parsedPayload(payload) ?? {}) as Record<string, unknown>;
+  const single = singleValueIn(document);
+  return single && influxLines(payload, document) ? undefined : single;
+}
+
+/** Is like `singleValueOf`, for the document of a row. */
+export function singleValueIn(
+  document: Readonly<Record<string, unknown>>,
+): { key: ValueKey; value: PayloadValue | null } | undefined {
   const key = "value" in document ? "value" : "payload";
   const { [key]: value, ...others } = document;
   const isAlone = Object.keys(others).every((name) =>
     key === "value" && DESCRIBES_VALUE.test(name)
   );
-  if (value === undefined || !isAlone || influxLines(payload, document)) return undefined;
+  if (value === undefined || !isAlone) return undefined;
   if (typeof value === "object" && value !== null) return undefined;
   return { key, value: value as PayloadValue | null };
 }

@@ -65,6 +65,7 @@ export class TopicsRoute {
   #stored: "unread" | "reading" | "read" | Error = "unread";
   /** The channels that may have topics which the tree lacks. */
   #partlyRead: readonly string[] = [];
+  #reading: Promise<unknown> | undefined;
 
   /**
    * Starts recording every accepted publish for the topic tree, whose memory limit is `mostBytes`.
@@ -80,6 +81,21 @@ export class TopicsRoute {
       name: "topic_tree",
       measure: (report) => report(this.#seen.bytes, "broker", "page"),
     });
+  }
+
+  get isLoading(): boolean {
+    return this.#stored !== "read";
+  }
+
+  /** True if the tree may lack some topics. */
+  get overflowed(): boolean {
+    return this.#seen.overflowed || this.#partlyRead.length > 0;
+  }
+
+  /** Resolves when the stored messages are in the tree, or have failed to load. */
+  async load(): Promise<void> {
+    await this.#beginReading();
+    await this.#reading;
   }
 
   lists(topic: string): boolean {
@@ -113,7 +129,7 @@ export class TopicsRoute {
   async answer(query: URLSearchParams, reads?: (topic: string) => boolean): Promise<HttpResponse> {
     const { clock } = this.broker.context;
     await this.#beginReading();
-    const loading = this.#stored !== "read";
+    const loading = this.isLoading;
     const listing = new Listing<TopicBranch>(query, SHAPE, clock);
     const { topics, now } = this.#seen;
     const prefix = query.has("below") ? `${query.get("below")}/` : "";
@@ -126,8 +142,7 @@ export class TopicsRoute {
     if (listing.filters) await this.#search(listing, visit, prefix, query.get("filter")!.trim());
     else await this.#level(listing, visit, prefix);
     const wallMs = toMilliseconds(clock.wall());
-    const overflowed = this.#seen.overflowed || this.#partlyRead.length > 0;
-    const gaps = { loading, overflowed, partly_read: this.#partlyRead };
+    const gaps = { loading, overflowed: this.overflowed, partly_read: this.#partlyRead };
     return listing.answer(gaps, ({ own, at, per_minute, ...branch }) => ({
       ...branch,
       per_minute: Math.round(10 * per_minute) / 10,
@@ -193,11 +208,11 @@ export class TopicsRoute {
     }
     if (state !== "unread") return;
     this.#stored = "reading";
-    const reading = this.#readStored().then(
+    this.#reading = this.#readStored().then(
       () => this.#stored = "read",
       (error) => this.#stored = error,
     );
-    await endsWithin(reading, TIMEOUT_MS, this.broker.context.timers);
+    await endsWithin(this.#reading, TIMEOUT_MS, this.broker.context.timers);
   }
 
   async #readStored(): Promise<void> {

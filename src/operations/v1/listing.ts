@@ -30,6 +30,8 @@ export interface Shape {
    * order.
    */
   readonly order: readonly string[];
+  /** The parameter for the size of a page, if it is not `page_size`. */
+  readonly size?: { readonly name: string; readonly most: number };
 }
 
 export function wholeNumber(
@@ -76,7 +78,8 @@ export class Listing<T extends object = object> {
   ) {
     this.#began = clock.monotonic();
     this.page = wholeNumber(query, "page") ?? 1;
-    this.size = wholeNumber(query, "page_size", LARGEST_PAGE) ?? PAGE_ROWS;
+    const { name = "page_size", most = LARGEST_PAGE } = shape.size ?? {};
+    this.size = wholeNumber(query, name, most) ?? PAGE_ROWS;
     const filter = query.get("filter") ?? "";
     if (filter.length > LONGEST_FILTER) {
       throw new HttpError(400, `filter has at most ${LONGEST_FILTER} characters`);
@@ -159,12 +162,19 @@ export class Listing<T extends object = object> {
 
   /** @param shown converts a row into the object that the client receives */
   async answer(more: object = {}, shown: (row: T) => object = (row) => row): Promise<HttpResponse> {
-    const { total, matched, page, size } = this;
-    const rows = this.sorts
-      ? await this.#select(this.#kept, this.depth - size, this.depth)
-      : this.#kept;
-    const counts = { total, matched, page, page_size: size, took_ms: this.tookMs };
-    return jsonResponse(200, { rows: rows.map(shown), ...counts, ...more });
+    return this.answerWith((await this.rows()).map(shown), more);
+  }
+
+  /** Returns the rows of the requested page. */
+  async rows(): Promise<T[]> {
+    const { depth, size } = this;
+    return this.sorts ? await this.#select(this.#kept, depth - size, depth) : this.#kept;
+  }
+
+  answerWith(rows: readonly object[], more: object): HttpResponse {
+    const { total, matched, page, size, shape } = this;
+    const counts = { total, matched, page, [shape.size?.name ?? "page_size"]: size };
+    return jsonResponse(200, { rows, ...counts, took_ms: this.tookMs, ...more });
   }
 }
 

@@ -1,0 +1,48 @@
+/** Finds a device's battery among its values. */
+import { shownNumber, type ValueDescription } from "../../topics/descriptions.ts";
+import { numberOf } from "../topics/values.ts";
+import type { LastValue } from "./source.ts";
+
+const LOW_PERCENT = 10;
+
+/** A fraction below this is the voltage of a cell or a car battery, unless it is a half. */
+const HIGHEST_VOLTAGE = 30;
+
+const NAME = "(^|[._/ ])(battery|batt|bat)[._/ ]?";
+const LEVEL = new RegExp(`${NAME}(level|percent|percentage|pct|state)?$`, "i");
+const LOW = new RegExp(`${NAME}low$|low_?batt(ery)?$`, "i");
+const OK = new RegExp(`${NAME}ok$`, "i");
+
+/** @param name a field, with the levels of its topic if it is the only one */
+export const isAboutBattery = (name: string) => [LEVEL, LOW, OK].some((each) => each.test(name));
+
+export interface Battery {
+  readonly percent: number | null;
+  readonly isLow: boolean;
+}
+
+function percentIn(number: number, name: string, { unit }: ValueDescription): number | undefined {
+  if (number < 0 || number > 100) return undefined;
+  if (unit !== undefined) return unit === "%" ? number : undefined;
+  // Zigbee counts in halves of a percent, but a lithium cell has 3.5 V.
+  const isVoltage = !Number.isInteger(number) && number < HIGHEST_VOLTAGE &&
+    (number < 5 || !Number.isInteger(2 * number)) && !/pe?r?c/i.test(name);
+  return isVoltage ? undefined : number;
+}
+
+export function batteryOf(
+  values: readonly (readonly [name: string, last: LastValue, about: ValueDescription])[],
+): Battery {
+  let percent: number | null = null;
+  let isFlagged = false;
+  for (const [name, { value }, about] of values) {
+    const number = value === null ? undefined : numberOf(value);
+    if (number === undefined) isFlagged ||= /^(low|critical|empty)$/i.test(`${value}`);
+    else if (LOW.test(name)) isFlagged ||= number === 1;
+    else if (OK.test(name)) isFlagged ||= number === 0;
+    else if (typeof value !== "boolean" && !/^(on|off)$/i.test(`${value}`)) {
+      percent ??= percentIn(shownNumber(about, number), name, about) ?? null;
+    }
+  }
+  return { percent, isLow: isFlagged || (percent ?? Infinity) < LOW_PERCENT };
+}

@@ -1,0 +1,199 @@
+/** Keeps the devices of one table up to date with its rows. */
+import { columnName } from "../../config/ingest/names.ts";
+import { type Column, columnsOf, type IngestTable } from "../../config/ingest/table.ts";
+import { ruleColumn } from "../../config/resolve/alerts.ts";
+import { routesIn, rulesIn, type Settings } from "../../config/settings.ts";
+import { EVERY_ROW } from "../../ingest/maintenance/removal.ts";
+import { KeyReader, queriedColumn } from "../../ingest/queries/document_keys.ts";
+import { Pace } from "../../platform/async/pace.ts";
+import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
+import { type Cell, DOCUMENT, type IngestStore } from "../../storage/contract/ingest.ts";
+import { RowValues } from "../../storage/tables/column_values.ts";
+import { parsedJson } from "../../storage/tables/document.ts";
+import { plainField, TAG_NAMES } from "../../topics/descriptions.ts";
+import { SHORTEST_SILENCE_MS } from "../topics/measurements.ts";
+import { ENOUGH_READINGS } from "../topics/state_runs.ts";
+import { mayBeOfDevice } from "./levels.ts";
+import { type RowLayout, StoredDevice } from "./stored_device.ts";
+
+/** A table whose `by` is new in each row must not fill memory. */
+const MOST_DEVICES = 50_000;
+
+/** So many rows have the values of a device that sends only what has changed. */
+const RECENT_ROWS = 20;
+const IDS_AT_ONCE = 500;
+
+/**
+ * Between two scans of the whole table, only the newest rows are read. A scan without an index can
+ * take seconds, so the next one waits for a multiple of its time.
+ */
+const WHOLE_SCAN = { isQuickBelowMs: 50, restFactor: 50 };
+
+/** A row can be committed after one that was received later. */
+const COMMIT_SLACK_MS = 5_000;
+
+/**
+ * Returns the columns of the payload that the table's rollups, or else its rules, group by.
+ * @param tags the columns that count if neither does
+ */
+function groupingOf(table: IngestTable, settings: Settings, tags: readonly string[]): Column[] {
+  const ofRules = rulesIn(settings).filter((rule) => rule.text("table") === table.name)
+    .map((rule) => rule.text("by") ?? []);
+  const inPayload = (word: string): Column[] => {
+    const { name, type, source } = ruleColumn(table, word) ?? {};
+    if (name !== undefined && type === undefined) return [queriedColumn(name)];
+    return source && "path" in source && type !== "TIMESTAMP"
+      ? [{ name: name!, type: type!, source }]
+      : [];
+  };
+  return [...(table.rollups ?? []).map(({ by }) => by), ...ofRules, ...tags]
+    .map((words) => [words].flat().flatMap(inPayload)).find(({ length }) => length > 0) ?? [];
+}
+
+export function layoutOf(table: IngestTable, settings: Settings): RowLayout {
+  const columns = columnsOf(table).filter(({ source }) => "path" in source)
+    .sort((a, b) => Number(a.type === "TEXT") - Number(b.type === "TEXT"));
+  const routes = routesIn(settings).filter((route) => route.text("table") === table.name);
+  const formats = routes.flatMap((route) => route.text("payload") ?? []);
+  const isSparkplug = formats.includes("sparkplug");
+  const hasTags = formats.includes("senml") ||
+    routes.some((route) => route.settings.get("each")?.written);
+  return {
+    table: table.name,
+    columns: Map.groupBy(
+      columns,
+      ({ source }) => "path" in source ? plainField(source.path.join(".")) : "",
+    ),
+    time: columns.find(({ type }) => type === "TIMESTAMP"),
+    by: isSparkplug ? [] : groupingOf(table, settings, hasTags ? TAG_NAMES : []),
+    isDecoded: hasTags || formats.length > 0,
+    isSparkplug,
+  };
+}
+
+interface LastRow {
+  readonly id: number;
+  readonly receivedAt: number;
+  readonly topic: string;
+  readonly cells: readonly Cell[];
+}
+
+export class TableDevices {
+  readonly devices = new Map<string, StoredDevice>();
+  isScanned = false;
+  overflowed = false;
+  readonly #reader: Pick<IngestStore, "scan" | "query">;
+  #scannedAtMs = 0;
+  #wholeScanAt = 0;
+
+  constructor(
+    private readonly store: IngestStore,
+    private readonly place: number,
+    readonly layout: RowLayout,
+    private readonly clock: Clock,
+  ) {
+    const hasKeys = layout.columns.size === 0 && layout.by.length > 0;
+    this.#reader = hasKeys ? new KeyReader(store, place, layout.by) : store;
+  }
+
+  /** Reads each device's last row. */
+  async scan(): Promise<void> {
+    const { clock, devices, layout } = this;
+    const began = clock.monotonic();
+    const nowMs = toMilliseconds(clock.wall());
+    const isWhole = began >= this.#wholeScanAt;
+    const last = await this.#lastRows(
+      isWhole ? undefined : Math.min(nowMs, this.#scannedAtMs) - COMMIT_SLACK_MS,
+    );
+    if (isWhole) {
+      const tookMs = clock.monotonic() - began;
+      this.#wholeScanAt = tookMs < WHOLE_SCAN.isQuickBelowMs
+        ? 0
+        : began + WHOLE_SCAN.restFactor * tookMs;
+      for (const key of devices.keys()) if (!last.has(key)) devices.delete(key);
+    }
+    const changed = [...last].filter(([key, { id }]) => devices.get(key)?.id !== id);
+    const pace = new Pace(clock);
+    for (let from = 0; from < changed.length; from += IDS_AT_ONCE) {
+      const wanted = new Map(changed.slice(from, from + IDS_AT_ONCE).map((it) => [it[1].id, it]));
+      const among = new Map([["_id", [...wanted.keys()]]]);
+      const scan = { ...EVERY_ROW, table: layout.table, time: "_received_at", columns: [DOCUMENT] };
+      for await (const rows of this.store.scan({ ...scan, among })) {
+        for (const [id, receivedAt, doc] of rows) {
+          const [key, { topic, cells }] = wanted.get(id)!;
+          if (!devices.has(key) && (this.overflowed = devices.size >= MOST_DEVICES)) continue;
+          devices.getOrInsertComputed(key, () => new StoredDevice(layout, topic, cells))
+            .add({ id, receivedAt, doc: `${doc}` });
+          await pace.yieldIfDue();
+        }
+      }
+    }
+    this.#split();
+    this.#scannedAtMs = nowMs;
+    this.isScanned = true;
+  }
+
+  async #lastRows(from: number | undefined): Promise<Map<string, LastRow>> {
+    const { table, by } = this.layout;
+    const columns = ["_topic", ...by.map(({ name }) => name)];
+    const scan = { ...EVERY_ROW, table, time: "_received_at", from, columns, newestBy: columns };
+    const last = new Map<string, LastRow>();
+    const pace = new Pace(this.clock);
+    for await (const rows of this.#reader.scan(scan)) {
+      for (const [id, receivedAt, topic, ...cells] of rows) {
+        const key = [topic, ...cells].join("#");
+        const known = last.get(key);
+        const isLater = known
+          ? (receivedAt - known.receivedAt || id - known.id) > 0
+          : mayBeOfDevice(`${topic}`) && !(this.overflowed ||= last.size >= MOST_DEVICES);
+        if (isLater) last.set(key, { id, receivedAt, topic: `${topic}`, cells });
+      }
+      await pace.yieldIfDue();
+    }
+    return last;
+  }
+
+  /** A topic that has only one device is that device's, even if its rows name it again. */
+  #split(): void {
+    const named = this.devices.values().filter(({ named }) => named);
+    for (const devices of Map.groupBy(named, ({ topic }) => topic).values()) {
+      for (const device of devices) device.by = devices.length > 1 ? device.named : undefined;
+    }
+  }
+
+  #isOverdue({ atMs }: StoredDevice): boolean {
+    return toMilliseconds(this.clock.wall()) - atMs > SHORTEST_SILENCE_MS;
+  }
+
+  /** Returns the devices of which the last row does not say enough. */
+  unread(): StoredDevice[] {
+    return this.devices.values().filter((device) =>
+      device.readId === undefined || device.readId !== device.id && device.isPartial ||
+      device.silentAfterMs === undefined && !this.layout.isSparkplug && this.#isOverdue(device)
+    ).toArray();
+  }
+
+  async readRecent(device: StoredDevice): Promise<void> {
+    const { topic, cells, atMs } = device;
+    const { by } = this.layout;
+    // It takes many rows to see whether a device repeats a state.
+    const isJudged = this.#isOverdue(device);
+    const { rows, next } = await this.#reader.query({
+      table: this.place,
+      topic,
+      to: atMs + 1,
+      conditions: by.flatMap(({ name }, i) =>
+        cells[i] === null ? [] : { column: columnName(name), is: "=", value: cells[i] } as const
+      ),
+      limit: isJudged ? ENOUGH_READINGS : RECENT_ROWS,
+    });
+    const lacking = by.filter((_, i) => cells[i] === null);
+    const own = rows.filter(({ doc }) =>
+      lacking.every(({ source }) =>
+        new RowValues(topic, doc, parsedJson(doc) ?? {}).found(source) === null
+      )
+    );
+    await device.addRecent(own, next === undefined, new Pace(this.clock));
+    if (!isJudged) device.silentAfterMs = undefined;
+  }
+}
