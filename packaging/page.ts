@@ -12,7 +12,17 @@ const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const BUNDLE = `${ROOT}src/operations/page/bundle.html`;
 
 /** The style sheets below page/styles. A later sheet overrides an earlier one. */
-const STYLES = ["style", "lists", "plots", "details", "phone", "records", "saving", "alerts"];
+const STYLES = [
+  "style",
+  "lists",
+  "plots",
+  "details",
+  "phone",
+  "records",
+  "saving",
+  "alerts",
+  "devices",
+];
 
 const OTHER_SOURCES = [
   "packaging/page.ts",

@@ -2,6 +2,7 @@
 /// <reference lib="dom" />
 /// <reference lib="dom.iterable" />
 import { dropRemovedCharts } from "./chart.ts";
+import { deviceView } from "./devices/device.ts";
 import { closeDialog } from "./dialogs.ts";
 import { type Content, h, patch } from "./dom.ts";
 import { clockTime, duration } from "./figures.ts";
@@ -37,6 +38,7 @@ import { usersView } from "./views/users.ts";
 
 const VIEWS = new Map<string, () => Content>(Object.entries({
   overview: overviewView,
+  device: deviceView,
   alerts: alertsView,
   topics: topicsView,
   tables: tablesView,

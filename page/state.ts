@@ -6,6 +6,20 @@ import { restAfter } from "./figures.ts";
 const EVERY_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 
+export interface ClientListener {
+  readonly protocol: "mqtt" | "ws" | "amqp";
+  /** Null if it listens on every interface. */
+  readonly host: string | null;
+  readonly port: number;
+  readonly local: boolean;
+  readonly tls: boolean;
+  readonly needs: readonly ("certificate" | "login")[];
+  /** The `-V` of mosquitto's clients, if the listener refuses their default. */
+  readonly version?: string;
+  /** It is set, and may be empty, if a client must name its id. */
+  readonly client_id_prefix?: string;
+}
+
 /** The answer of the route `me`: who the operator is, and what the broker offers. */
 export interface Me {
   readonly name: string | null;
@@ -39,6 +53,8 @@ export interface Me {
   readonly edits_file: boolean;
   /** Where the files are, or would be. It is absent if the operator may not read the configuration. */
   readonly files?: { readonly configuration: string; readonly operators: string | null };
+  /** It is absent if the operator may not read the configuration. */
+  readonly listeners?: readonly ClientListener[];
   readonly pid: number;
   readonly now_ms: number;
 }

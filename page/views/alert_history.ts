@@ -19,18 +19,27 @@ export interface EndedAlert extends Alert {
 const keyOf = ({ rule, topic, by, since, until }: EndedAlert) =>
   JSON.stringify([rule, topic, by, since, until]);
 
+/** Returns the times of the alert's readings. The clock may have been set back while it fired. */
+function spanOf({ since, until, dated_since, dated_until }: EndedAlert): number[] {
+  return dated_since && dated_until
+    ? [dated_since, dated_until].map(Date.parse)
+    : [since, until].map(Date.parse).sort((a, b) => a - b);
+}
+
+export function endedAlertLink(alert: EndedAlert): string | undefined {
+  const [from, to] = spanOf(alert);
+  const margin = Math.max(HOUR_MS, to - from);
+  return alertLink(alert, {
+    from: String(Math.max(0, from - margin)),
+    to: to + margin < state.me.now_ms ? String(to + margin) : undefined,
+  });
+}
+
 function historyLine(alert: EndedAlert): Content {
   const [since, until] = [alert.since, alert.until].map(Date.parse);
+  const [from, to] = spanOf(alert);
   const now = state.me.now_ms;
-  // The clock may have been set back while the alert fired.
-  const dated = [alert.dated_since, alert.dated_until].flatMap((at) => at ? Date.parse(at) : []);
-  const [from, to] = dated.length > 0 ? dated : [Math.min(since, until), Math.max(since, until)];
-  const margin = Math.max(HOUR_MS, to - from);
-  const range = {
-    from: String(Math.max(0, from - margin)),
-    to: to + margin < now ? String(to + margin) : undefined,
-  };
-  return linkedLine(keyOf(alert), alertLink(alert, range), {
+  return linkedLine(keyOf(alert), endedAlertLink(alert), {
     badge: badge(alert.ended, alert.ended === "resolved" && "good"),
     text: alert.text,
     details: [
@@ -38,7 +47,7 @@ function historyLine(alert: EndedAlert): Content {
         `began ${dayAndTime(since, now)} · ${alert.ended} ${dayAndTime(until, now)}`,
         until >= since && ` · lasted ${duration((until - since) / 1_000)}`,
       ],
-      dated.length > 0 &&
+      alert.dated_since &&
       `Its readings are dated ${dayAndTime(from, now)} to ${dayAndTime(to, now)}.`,
     ],
   });

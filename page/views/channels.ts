@@ -28,7 +28,7 @@ interface ChannelRow {
   readonly retention: Retention | null;
 }
 
-const CHANNELS: List<ChannelRow> = {
+export const CHANNELS: List<ChannelRow> = {
   id: "channels",
   title: "Channels",
   route: "overview/channels",

@@ -1,7 +1,35 @@
-import type { Content } from "../dom.ts";
+// The first view: what needs attention, a few figures, the devices, what happened and the pins.
+import { whatHappened } from "../devices/happened.ts";
+import { keyFigures } from "../devices/key_figures.ts";
+import { deviceList, firstLines, listedDevices } from "../devices/list.ts";
+import { withoutDevices } from "../devices/without_devices.ts";
+import { type Content, h } from "../dom.ts";
 import { pinnedPlots } from "../plot/pins.ts";
+import { phone, place } from "../state.ts";
 import { alertsOfOverview, needsAttention } from "./problems.ts";
 
 export function overviewView(): Content {
-  return [alertsOfOverview(), needsAttention(), pinnedPlots()];
+  const devices = listedDevices();
+  const { body } = devices;
+  const isEmpty = body !== undefined && body.total + body.counts.hidden === 0 && !body.loading &&
+    !body.unreadable;
+  // A phone has no room for both, and the first lines of the list name the same alerts.
+  const listNamesAlerts = body !== undefined && body.counts.firing > 0 &&
+    body.total >= firstLines();
+  const areAlertsOnTop = isEmpty || phone.matches && !listNamesAlerts;
+  const arePinsWanted = place().query.has("pin");
+  return [
+    areAlertsOnTop && alertsOfOverview(),
+    needsAttention(),
+    arePinsWanted && pinnedPlots(),
+    keyFigures(body),
+    isEmpty ? withoutDevices() : h(
+      "div.columns",
+      { key: "columns" },
+      deviceList(devices),
+      h("div.side", null, !areAlertsOnTop && alertsOfOverview(), !phone.matches && whatHappened()),
+    ),
+    !arePinsWanted && pinnedPlots(),
+    (isEmpty || phone.matches) && whatHappened(),
+  ];
 }

@@ -31,7 +31,7 @@ interface QueueRow {
   readonly open_dead_letters: number;
 }
 
-const QUEUES: List<QueueRow> = {
+export const QUEUES: List<QueueRow> = {
   id: "queues",
   title: "Queues",
   route: "overview/queues",
@@ -70,7 +70,7 @@ interface AmqpQueueRow {
   readonly stored: boolean;
 }
 
-const AMQP_QUEUES: List<AmqpQueueRow> = {
+export const AMQP_QUEUES: List<AmqpQueueRow> = {
   id: "amqp",
   title: "AMQP queues",
   route: "overview/amqp-queues",

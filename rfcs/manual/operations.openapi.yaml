@@ -569,6 +569,20 @@ paths:
                     properties:
                       configuration: {type: string}
                       operators: {type: [string, "null"]}
+                  listeners:
+                    type: array
+                    description: Where clients connect. It needs the scope /v1/operations/config.
+                    items:
+                      type: object
+                      properties:
+                        protocol: {enum: [mqtt, ws, amqp]}
+                        host: {type: [string, "null"], description: Null for every interface.}
+                        port: {type: integer}
+                        local: {type: boolean}
+                        tls: {type: boolean}
+                        needs: {type: array, items: {enum: [certificate, login]}}
+                        version: {type: string, description: Set if MQTT 3.1.1 is refused.}
+                        client_id_prefix: {type: string, description: Set if a client id is required.}
                   pid: {type: integer}
                   now_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}

@@ -1,6 +1,6 @@
 /**
  * What a user asks of a house's second week, in Chromium. Screenshots stay below run/operations, and
- * page.png there is the manual's picture. page_alerts_test.ts has the task of being told.
+ * page_alerts_test.ts has the task of being told.
  */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
@@ -364,7 +364,6 @@ Deno.test("the week's questions are answered on the page", async (t) => {
       await browser.evaluate("location.reload()");
       await shown(1280);
       await browser.until("main", "Pinned plots[^]*Publishes per second");
-      await browser.screenshot(`${SHOTS}page.png`, 680);
       await press("Link");
       const link = await browser.text("dialog pre");
       assert.deepEqual((await browser.heard()).complaints, []);

@@ -26,6 +26,7 @@ import { formerRows } from "./channels/former.ts";
 import { listedGroups, memberRows } from "./channels/groups.ts";
 import { previewSeek } from "./channels/seek_reader.ts";
 import { lossRow } from "./channels/position_lost.ts";
+import { clientListeners } from "./client_listeners.ts";
 import { listGateways } from "./clients/gateways.ts";
 import { refusalRows } from "./clients/refused.ts";
 import type { AmqpView } from "../views.ts";
@@ -135,6 +136,9 @@ export function pageAnswers(
             ),
             operators: passwordFiles.size === 1 ? [...passwordFiles][0] : null,
           }
+          : undefined,
+        listeners: scopesAllow(caller?.scopes, "/v1/operations/config")
+          ? clientListeners(configuration)
           : undefined,
         pid: Deno.pid,
         now_ms: toMilliseconds(clock.wall()),

@@ -1,11 +1,12 @@
 #!/bin/sh
 # Puts in place what the tests of the operations listener drive: Debian's chromium with npm's
-# playwright-core, and promtool out of Debian's prometheus, without installing the server that comes with
+# playwright-core and axe-core, and promtool out of Debian's prometheus, without the server that comes with
 # it. What is there is left alone; what cannot be installed is an error, never a reason to test less.
 set -eu
 cd "$(dirname "$0")/../../.."
 
 PLAYWRIGHT=1.65.1
+AXE=4.14.1
 HERE=.interop/operations
 
 mkdir -p "$HERE"
@@ -17,8 +18,10 @@ if ! command -v promtool >/dev/null && [ ! -x "$HERE/prometheus/usr/bin/promtool
   rm -f "$HERE"/prometheus_*.deb "$HERE/prometheus/usr/bin/prometheus"
 fi
 
-found=$(node -p "require('./$HERE/node_modules/playwright-core/package.json').version" 2>/dev/null || true)
-if [ "$found" != "$PLAYWRIGHT" ]; then
+installed() {
+  node -p "require('./$HERE/node_modules/$1/package.json').version" 2>/dev/null || true
+}
+if [ "$(installed playwright-core) $(installed axe-core)" != "$PLAYWRIGHT $AXE" ]; then
   npm install --prefix "$HERE" --no-save --no-audit --no-fund --ignore-scripts \
-    "playwright-core@$PLAYWRIGHT"
+    "playwright-core@$PLAYWRIGHT" "axe-core@$AXE"
 fi

@@ -1,0 +1,138 @@
+// The view of one device: its alerts, plots, values and topics.
+import { BARE_FIELD } from "../../src/topics/descriptions.ts";
+import { type Content, h } from "../dom.ts";
+import { notes } from "../open_table.ts";
+import { rangeControls } from "../plot/controls.ts";
+import { plotBody, sourceFeed } from "../plot/panel.ts";
+import { linkTo, type Plot, type PlotSource, rangeIn } from "../plot/plot.ts";
+import { phone, place, state, withQuery } from "../state.ts";
+import { ago, badge, plainTable, section, waiting } from "../table.ts";
+import { firingSection } from "../views/alerts.ts";
+import { mayOpenTables } from "../views/entries.ts";
+import { namingButtons } from "./naming.ts";
+import { batteryGauge, stateBadges, valueText } from "./parts.ts";
+import { type Device, devicesFeed, type DeviceValue } from "./route.ts";
+
+/** Each plot polls the broker. The other values are one click from theirs. */
+const MOST_PLOTS = 6;
+
+/** Returns undefined if the operator may not plot the value. */
+function plotOf({ table, column, by = {}, topic, field }: DeviceValue): Plot | undefined {
+  const [name, cell] = Object.entries(by)[0] ?? [];
+  const source: PlotSource | false = table !== undefined && column !== undefined
+    ? mayOpenTables() && { table, topic, field: column, by: name, is: cell?.toString() }
+    : state.me.messages && { topic, field: field || BARE_FIELD, source: "live" };
+  return source ? { ...rangeIn(place().query), sources: [source] } : undefined;
+}
+
+/** The topic's view has the offer, where the user chooses which topics the table takes. */
+function saveLink({ name, table, topic, field }: DeviceValue): Content {
+  const href = withQuery("#topics", { topic, field: field || undefined });
+  return table === undefined && state.me.messages &&
+    h("a", { href, "aria-label": `Save the history of ${name}` }, "Save…");
+}
+
+function valuePlot(value: DeviceValue, plot: Plot): Content {
+  const answer = sourceFeed(plot, 0);
+  return h(
+    "figure.panel.pin",
+    { key: JSON.stringify(plot.sources) },
+    h(
+      "figcaption",
+      null,
+      h("a.name", { href: linkTo(plot), title: value.topic }, value.name),
+      value.table === undefined && h("span", null, "live, not saved"),
+      saveLink(value),
+    ),
+    plotBody(plot, [answer], { size: "pin", units: [] }),
+    notes(answer.body),
+  );
+}
+
+function plots({ values }: Device): Content {
+  const shown = values.filter(({ main, table }) => main || table !== undefined)
+    .flatMap((value) => {
+      const plot = plotOf(value);
+      return plot ? { value, plot } : [];
+    }).slice(0, MOST_PLOTS);
+  return shown.length > 0 && section(
+    "device-plots",
+    "Plots",
+    shown.some(({ value }) => value.table !== undefined) && rangeControls(),
+    h("div.pins", null, shown.map(({ value, plot }) => valuePlot(value, plot))),
+  );
+}
+
+function valueName(value: DeviceValue): Content {
+  const plot = plotOf(value);
+  return plot ? h("a.name", { href: linkTo(plot), title: value.topic }, value.name) : value.name;
+}
+
+function valueList({ values }: Device): Content {
+  const table = plainTable(values, "The device has sent no value yet.", [
+    ["Name", "words", valueName],
+    ["Value", "sentence", valueText],
+    !phone.matches && ["Received", "narrow", ({ at }) => ago(at)],
+    ["History", "narrow", (value) => value.table === undefined ? saveLink(value) || "–" : "saved"],
+  ]);
+  return section("device-values", "Values", undefined, h("div.panel", null, table));
+}
+
+function topicList({ topics }: Device): Content {
+  const line = (topic: string) =>
+    state.me.messages ? h("a", { href: withQuery("#topics", { topic }) }, topic) : topic;
+  return topics.length > 0 && section(
+    "device-topics",
+    "Topics",
+    undefined,
+    h("ul.panel", null, topics.map((topic) => h("li", { key: topic }, line(topic)))),
+  );
+}
+
+function heading(name: string, device?: Device): Content {
+  const back = [h("a", { href: "#overview" }, "Home"), h("span.quiet", null, " / ")];
+  return h(
+    "div.title.trail",
+    { key: "trail" },
+    h(
+      "h2",
+      null,
+      back,
+      h("bdi", null, name),
+      device && [device.state === "ok" && badge("ok", "good"), stateBadges(device)],
+    ),
+    device && [
+      h(
+        "p.quiet",
+        { id: "device-summary" },
+        device.last_heard && h("span", null, "Last heard ", ago(device.last_heard)),
+        batteryGauge(device),
+      ),
+      h("div.buttons", null, namingButtons(device)),
+    ],
+  );
+}
+
+export function deviceView(): Content {
+  const id = place().query.get("id") ?? "";
+  const answer = devicesFeed(`device ${id}`, { id });
+  const device = answer.body?.rows.find((row) => row.id === id);
+  if (device === undefined) {
+    const isUnknown = answer.body?.loading === false;
+    const why = "The broker has not heard this device since it started, or you may not see it.";
+    return [
+      heading(id),
+      h("div.panel", null, isUnknown ? h("p.empty", null, why) : waiting(answer)),
+    ];
+  }
+  // Each alert has a line of its own, because the buttons of a rule also act on other devices.
+  const alerts = device.alerts.map((first) => (
+    { rule: first.rule, firing: 1, muted: first.muted_until ? 1 : 0, first }
+  ));
+  return [
+    heading(device.name, device),
+    firingSection(alerts),
+    plots(device),
+    h("div.columns", { key: "columns" }, valueList(device), topicList(device)),
+  ];
+}

@@ -1,0 +1,155 @@
+// The overview's list of devices. The broker searches and sorts them, and this shows one page.
+import { closedNote, errorText, PAYLOADS } from "../closed.ts";
+import { type Content, type FieldEvent, h } from "../dom.ts";
+import { exact, some } from "../figures.ts";
+import { type Feed, phone, place, type Query, setQuery, state } from "../state.ts";
+import { ago, pager, waiting } from "../table.ts";
+import { dayPlot } from "./day_plot.ts";
+import { batteryGauge, mainValues, stateBadges, stateDot } from "./parts.ts";
+import {
+  type Device,
+  deviceAddress,
+  type DevicePage,
+  devicesFeed,
+  type Narrowing,
+} from "./route.ts";
+
+/** The list begins with the lines that fit the first screen. */
+export const firstLines = () => phone.matches ? 8 : 12;
+const PAGE_LINES = 50;
+
+const NARROWINGS: Readonly<Record<Narrowing, readonly [label: string, none: string]>> = {
+  firing: ["Firing", "No device has an alert."],
+  dead: ["Dead", "No device is offline or silent."],
+  low_battery: ["Low battery", "No device has a low battery."],
+  hidden: ["Hidden", "No device is hidden."],
+};
+const ALL_NARROWINGS = Object.keys(NARROWINGS) as Narrowing[];
+
+/** Without `page`, the list has only its first lines. */
+function chosen() {
+  const { query } = place();
+  return {
+    filter: query.get("devices.filter") ?? undefined,
+    only: ALL_NARROWINGS.find((each) => each === query.get("devices.only")),
+    page: /^[1-9]\d{0,5}$/.exec(query.get("devices.page") ?? "")?.[0],
+  };
+}
+
+function choose(fields: Query): void {
+  setQuery({ "devices.page": undefined, ...fields });
+}
+
+export function listedDevices(): Feed<DevicePage> {
+  const choice = chosen();
+  const limit = choice.page ? PAGE_LINES : firstLines();
+  return devicesFeed("devices", { ...choice, limit, day: "true" });
+}
+
+function deviceLine(device: Device): Content {
+  const { id, name, values, dead, last_heard: heard } = device;
+  const plotted = values.find(({ day }) => day);
+  return h(
+    "li",
+    { key: id },
+    h(
+      "a.device",
+      { href: deviceAddress(id), class: dead && "dead", "data-state": device.state },
+      stateDot(device),
+      h("span.who", null, h("bdi", { title: name }, name), stateBadges(device)),
+      h("span.values", null, mainValues(device)),
+      h("span.day", null, plotted && dayPlot(plotted)),
+      h("span.battery", null, batteryGauge(device)),
+      h("span.heard", null, ago(heard)),
+    ),
+  );
+}
+
+function narrowingButtons({ total, counts }: DevicePage): Content {
+  const { only } = chosen();
+  const button = (each: Narrowing | undefined, label: string, count: number) =>
+    (count > 0 || each === only || each === undefined) && h("button", {
+      key: label,
+      "aria-pressed": String(each === only),
+      onclick: () => choose({ "devices.only": each }),
+    }, `${label} ${exact(count)}`);
+  return h(
+    "div.ranges",
+    { role: "group", "aria-label": "Show only" },
+    button(undefined, "All", total),
+    ALL_NARROWINGS.map((each) => button(each, NARROWINGS[each][0], counts[each])),
+  );
+}
+
+function searchField(): Content {
+  return h("input", {
+    key: "search",
+    type: "search",
+    value: chosen().filter ?? "",
+    placeholder: "Find a device",
+    "aria-label": "Find a device",
+    autocapitalize: "off",
+    spellcheck: "false",
+    oninput: ({ target }: FieldEvent) => choose({ "devices.filter": target.value || undefined }),
+  });
+}
+
+function whyEmpty({ counts, loading }: DevicePage): Content {
+  const { filter, only } = chosen();
+  if (loading) return "Reading…";
+  if (filter === undefined && only) return NARROWINGS[only][1];
+  if (filter === undefined) {
+    return counts.hidden > 0 ? "All devices are hidden." : "No device is known.";
+  }
+  const onclick = () => choose({ "devices.only": "hidden" });
+  return [
+    "Nothing matches. ",
+    only !== "hidden" && counts.hidden > 0 &&
+    h("button.plain.link", { onclick }, "Search the hidden devices"),
+  ];
+}
+
+function rest(body: DevicePage): Content {
+  const isPaged = chosen().page !== undefined;
+  const more = body.matched - body.rows.length;
+  const turn = (page?: number) => {
+    choose({ "devices.page": page });
+    document.getElementById("devices")!.scrollIntoView();
+  };
+  return (isPaged || more > 0) && h(
+    "div.rest",
+    { key: "rest" },
+    h(
+      "button.plain",
+      { id: "more-devices", onclick: () => turn(isPaged ? undefined : 1) },
+      isPaged ? "Show fewer" : some(more, "more device"),
+    ),
+    isPaged && pager({ ...body, page_size: body.limit }, turn),
+  );
+}
+
+export function deviceList({ body, error }: Feed<DevicePage>): Content {
+  return h(
+    "section",
+    { key: "devices", id: "devices", "aria-label": "Devices" },
+    h("div.title", null, h("h2", null, "Devices"), body && [narrowingButtons(body), searchField()]),
+    h(
+      "div.panel",
+      null,
+      !body ? waiting({ error }) : [
+        error?.status && h("p.empty", null, errorText(error)),
+        body.matched === 0 && h("p.empty", null, whyEmpty(body)),
+        h("ul", { key: "lines" }, body.rows.map(deviceLine)),
+        rest(body),
+      ],
+    ),
+    body?.loading && body.matched > 0 && h("p.about", null, "Saved devices are still being read."),
+    body?.overflowed &&
+      h("p.about", null, "The list of topics is full, so devices may be missing."),
+    Object.entries(body?.unreadable ?? {}).map(([table, why]) =>
+      h("p.about.warn", null, `The devices of the table ${table} may be missing or old: ${why}`)
+    ),
+    body && !state.me.payloads &&
+      h("p.about", null, closedNote("Only saved devices are shown", PAYLOADS)),
+  );
+}
