@@ -37,9 +37,11 @@ export function mayBeOfDevice(topic: string): boolean {
   return kind ? kind !== "CMD" : !isCommand(topic.split("/"));
 }
 
-/** Tasmota answers on `stat/`, and reports on `tele/`. */
+/** A leading slash is part of the first level. Tasmota answers on `stat/`, and reports on `tele/`. */
 export function levelsOf(topic: string): string[] {
-  return topic.split("/").map((level) => level === "stat" ? "tele" : level);
+  const [slashes] = /^\/*/.exec(topic)!;
+  const levels = topic.slice(slashes.length).split("/");
+  return levels.map((level, i) => (i === 0 ? slashes : "") + (level === "stat" ? "tele" : level));
 }
 
 /** Returns how many levels are left without the generic ones at the end. One always is. */

@@ -1,5 +1,6 @@
 /** Gives each topic one source, although several tables and the topic tree may have it. */
 import type { Pace } from "../../platform/async/pace.ts";
+import { matches } from "../../topics/filter.ts";
 import type { OperationsCore } from "../core.ts";
 import type { DeviceSource, LastValue } from "./source.ts";
 import type { TableDevices } from "./table_devices.ts";
@@ -43,7 +44,10 @@ export async function mergedSources(
   for (const device of tables.values().flatMap(({ devices }) => devices.values())) {
     if (++count % 64 === 0) await pace.yieldIfDue();
     if (device.isCleared || isJob(device.topic)) continue;
-    if (device.by || device.layout.isDecoded) decoded.add(device.topic);
+    const { isDecoded, filters } = device.layout;
+    if ((device.by || isDecoded) && filters.some((filter) => matches(filter, device.topic))) {
+      decoded.add(device.topic);
+    }
     const key = device.by ? [device.topic, ...device.cells].join("#") : device.topic;
     const known = sources.get(key);
     sources.set(

@@ -33,6 +33,7 @@ export class SparkplugMessages {
       const [birth, own] = mayHaveDied ? decoded() : [];
       const isWill = topic === sender.deaths[1];
       const [born, died] = [birth, own].map((each) => each?.metrics?.bdSeq);
+      const wasReborn = this.#topics.get(sender.topicOf("BIRTH"))?.[0].messages !== 1;
       sources.push({
         topic,
         atMs,
@@ -40,7 +41,8 @@ export class SparkplugMessages {
         batteries: [],
         // The tree counts in seconds. A Will is dated when its node connects, so it wins a tie.
         order: [seen.at, isWill ? Infinity : own?.timestamp ?? 0, own?.seq ?? 0],
-        isOutdated: isWill && born !== undefined && died !== undefined && born !== died,
+        isOutdated: isWill && wasReborn && born !== undefined && died !== undefined &&
+          born !== died,
         unreadBeforeMs: seen.messages > 1 ? atMs : 0,
         values: () =>
           Array.from(fieldsOf(topic, decoded()[1]), ([field, value]) => ({ field, value, atMs })),

@@ -20,6 +20,7 @@ const LONGEST_PARSED = 256 * 1024;
 /** How a table's rows are read. */
 export interface RowLayout {
   readonly table: string;
+  readonly filters: readonly string[];
   /** The columns by the `plainField` of their paths. Without any, a query can name each key. */
   readonly columns: ReadonlyMap<string, readonly Column[]>;
   readonly time: Column | undefined;

@@ -66,7 +66,8 @@ export function layoutOf(table: IngestTable, settings: Settings): RowLayout {
     ),
     time: columns.find(({ type }) => type === "TIMESTAMP"),
     by: isSparkplug ? [] : groupingOf(table, settings, hasTags ? TAG_NAMES : []),
-    isDecoded: hasTags || formats.length > 0,
+    isDecoded: hasTags || formats.some((format) => format !== "json"),
+    filters: routes.flatMap((route) => route.text("filter") ?? []),
     isSparkplug,
   };
 }
