@@ -54,9 +54,9 @@ function trial(listeners: readonly ClientListener[]): Content {
       null,
       `To try it, run this${easiest.needs.includes("login") ? " in bash" : ""}`,
       easiest.local && " on the broker's machine",
-      [". The command is in the package ", code("mosquitto-clients"), "."],
-      easiest.tls &&
-        [" ", code("ca.pem"), " is the authority that signed the broker's certificate."],
+      [". It needs the package ", code("mosquitto-clients")],
+      easiest.tls && [", and the authority of the broker's certificate in ", code("ca.pem")],
+      ".",
     ),
     snippet(publishCommand(easiest)),
   ];
@@ -64,8 +64,11 @@ function trial(listeners: readonly ClientListener[]): Content {
 
 function instructions(listeners: readonly ClientListener[]): Content {
   const isTunnel = /^(localhost|127\.[\d.]+|::1)$/.test(pageHost());
-  const hint = listeners.every(({ local }) => local)
-    ? ["To let other machines in, set ", code("broker.mqtt.listen.tcp.address"), " and a login."]
+  const hint = listeners.length > 0 && listeners.every(({ local }) => local)
+    ? [
+      ["To let other machines in, set ", code("broker.mqtt.listen.tcp.address")],
+      listeners.some(({ needs }) => needs.length === 0) ? " and a login." : ".",
+    ]
     : isTunnel && listeners.some(({ host }) => host === null) &&
       `On other machines, write the name of the broker's machine in place of ${pageHost()}.`;
   return [

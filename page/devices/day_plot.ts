@@ -4,22 +4,18 @@ import type { DeviceValue } from "./route.ts";
 
 const [WIDTH, HEIGHT, MARGIN] = [144, 26, 3];
 
-/** The line bridges so many half-hours, because many sensors report only every hour or two. */
-const LONGEST_STEP = 4;
-
 export function dayPlot({ name, value, label, day = [] }: DeviceValue): Content {
   const points = day.flatMap((each, i) => each === null ? [] : { i, each });
   if (points.length === 0) return undefined;
   const low = Math.min(...points.map(({ each }) => each));
   const spread = Math.max(...points.map(({ each }) => each)) - low;
-  // A state holds until the next one.
   const isState = typeof value !== "number" || label !== undefined;
   const line = points.map(({ i, each }, n) => {
     const x = (MARGIN + i * (WIDTH - 2 * MARGIN) / (day.length - 1)).toFixed(1);
     const y = (HEIGHT - MARGIN - (HEIGHT - 2 * MARGIN) * (spread ? (each - low) / spread : 0.5))
       .toFixed(1);
-    if (n > 0 && isState) return `H${x}V${y}`;
-    return n > 0 && i - points[n - 1].i <= LONGEST_STEP ? `L${x} ${y}` : `M${x} ${y}h0`;
+    if (points[n - 1]?.i !== i - 1) return `M${x} ${y}h0`;
+    return isState ? `H${x}V${y}` : `L${x} ${y}`;
   });
   return h(
     "svg",

@@ -41,7 +41,7 @@ function valuePlot(value: DeviceValue, plot: Plot): Content {
       "figcaption",
       null,
       h("a.name", { href: linkTo(plot), title: value.topic }, value.name),
-      value.table === undefined && h("span", null, "live, not saved"),
+      value.table === undefined && h("span", null, "live"),
       saveLink(value),
     ),
     plotBody(plot, [answer], { size: "pin", units: [] }),

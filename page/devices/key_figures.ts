@@ -7,8 +7,8 @@ import { unmutedCount } from "../views/alerts.ts";
 import type { DevicePage } from "./route.ts";
 
 interface Provider {
-  readonly bytes: number;
   readonly disk_free?: number;
+  readonly disk_size?: number;
   /** These are absent without scheduled backups. */
   readonly backup_file?: string | null;
   readonly backup_age_seconds?: number | null;
@@ -55,14 +55,12 @@ function alertsFigure({ alerts_by_rule: rules = [] }: Status): KeyFigure {
   return { href: "#alerts", value: count(firing), note, tone: firing > 0 && "bad" };
 }
 
+/** Of several disks, it shows the one with the least room. */
 function diskFigure(providers: readonly Provider[]): KeyFigure {
-  const free = providers.flatMap(({ disk_free }) => disk_free ?? []);
-  const stored = providers.reduce((sum, each) => sum + each.bytes, 0);
-  return {
-    href: "#storage",
-    value: bytes(Math.min(...free)),
-    note: providers.length > 0 && `${bytes(stored)} used`,
-  };
+  const [least] = providers.filter(({ disk_free }) => disk_free !== undefined)
+    .sort((a, b) => a.disk_free! - b.disk_free!);
+  const note = least && `of ${bytes(least.disk_size)}`;
+  return { href: "#storage", value: bytes(least?.disk_free), note };
 }
 
 /** Of several providers, it shows the oldest backup. */

@@ -18,7 +18,7 @@ export interface DeviceValue {
   readonly table?: string;
   readonly column?: string;
   readonly by?: Readonly<Record<string, string | number>>;
-  /** The half-hours of the last day, oldest first. */
+  /** The last day in equal steps, oldest first. */
   readonly day?: readonly (number | null)[];
 }
 

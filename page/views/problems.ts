@@ -74,7 +74,7 @@ function firstLimitsLine(problems: readonly Problem[]): Content {
   }, () => problems.map(problemLine));
 }
 
-function problemLines(): Content {
+function problemLines(well: string): Content {
   const { body, error } = statusFeed();
   if (state.gone) {
     return h(
@@ -84,7 +84,7 @@ function problemLines(): Content {
     );
   }
   if (error || !body) return h("li.empty", null, error ? errorText(error) : "Reading…");
-  if (body.problems.length === 0) return h("li.well", null, "Nothing needs attention.");
+  if (body.problems.length === 0) return h("li.well", null, well);
   const alike = body.problems.filter((problem) => problem.is_first_limit);
   return body.problems.map((problem) =>
     alike.length < 2 || !problem.is_first_limit
@@ -93,13 +93,14 @@ function problemLines(): Content {
   );
 }
 
-export function needsAttention(): Content {
+export function needsAttention(hasUnwellDevices: boolean): Content {
+  const well = `Nothing needs attention${hasUnwellDevices ? " in the broker itself" : ""}.`;
   const { alerts_by_rule: alerts, problems } = statusFeed().body ?? {};
   const isWell = !state.gone && problems?.length === 0;
   return !(isWell && alerts) && h(
     "section",
     { "aria-label": "Needs attention" },
     !isWell && h("h2.title", null, "Needs attention"),
-    h("ul.panel.lines", { id: "problems" }, problemLines()),
+    h("ul.panel.lines", { id: "problems" }, problemLines(well)),
   );
 }

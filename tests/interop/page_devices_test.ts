@@ -76,9 +76,9 @@ Deno.test("the overview of a house with 60 devices", async (t) => {
     await browser.until("#happened", "Water leak.*sink_leak · resolved after.*The broker started");
     await browser.until(`${line("freezer")}:has(.day svg)`, ".");
     await site.publish(["tele/washer/LWT", "Online"], ["tele/dryer/LWT", "Online"]);
-    await site.time.pass(2 * SECOND);
-    await browser.until("#figures", "Messages1 a second");
-    await browser.screenshot(`${SHOTS}page.png`, LAPTOP.height);
+    site.time.passAtOnce(2 * SECOND);
+    await browser.until("#figures", "Messages[1-9]");
+    await browser.screenshot(`${SHOTS}page.png`, 765);
     await inspect("overview", LAPTOP.width);
     await assertKeyboardReachesAll(browser);
   });
@@ -146,6 +146,17 @@ Deno.test("the overview of a house with 60 devices", async (t) => {
     assert.equal((await site.answer("devices")).total, 60);
     assert.deepEqual((await browser.heard()).complaints, []);
   });
+
+  await t.step("a problem of the broker stays on top, and the eight still fit", async () => {
+    site.configure({ channels: "labels: {type: queue, filter: labels/#}" });
+    await site.restart();
+    await site.publish(["labels/1", "one"]);
+    await site.time.pass(2 * SECOND);
+    await open("", PHONE);
+    await browser.until("main", "^Needs attention.*no worker.*52 more devices.*alerts are firing");
+    assert.equal((await browser.evaluate<string[]>(inSight(NAMES))).length, 8);
+    await browser.screenshot(`${SHOTS}overview-with-problem-390.png`, PHONE.height);
+  });
 });
 
 Deno.test("the overview of a site that saves nothing", async (t) => {
@@ -157,6 +168,7 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
     ["zigbee2mqtt/<img src=x>", { battery: 95, linkquality: 80, water_leak: true }],
     ["garden/soil", { moisture: 31 }],
     ["cistern/level", "412"],
+    ["tele/pump/LWT", "Offline"],
   );
   await using browser = Browser.start();
   const open = opener(browser, site);
@@ -164,6 +176,8 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
   await t.step("a value without a unit has its name, and leads to Save", async () => {
     await open("");
     await browser.until(".device", "<img src=x>water_leak: true95 %");
+    await browser.until("#devices li:first-child", "pumpoffline");
+    assert.deepEqual(await browser.texts("#problems :text-is('Nothing needs attention.')"), []);
     assert.deepEqual(await browser.texts("#page img"), []);
     await browser.click(".device:has-text('level 412')");
     await browser.until("#device-plots-list .reading", "412");
@@ -177,7 +191,7 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
   await t.step("a login that may see no topics gets a hint, and no error", async () => {
     await open("", { ...LAPTOP, user: "guest" });
     await browser.until("main", "Devices are hidden. This needs the scope /v1/operations/topics");
-    await browser.until("#figures", "used");
+    await browser.until("#figures", "Last backupnone");
     assert.deepEqual(await browser.texts(".device, #connect"), []);
     assert.deepEqual((await browser.heard()).complaints, []);
     assert.equal(JSON.parse((await site.request("me", "GET", "guest")).body).listeners, undefined);

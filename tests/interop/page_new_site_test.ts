@@ -66,7 +66,7 @@ Deno.test("the overview of a broker without devices", async (t) => {
     await site.time.pass(2 * SECOND);
     await open(site);
     await browser.until("#queues-list tbody tr", "^labelslabels/#");
-    await browser.until("#figures", "used");
+    await browser.until("#figures", "Last backupnone");
     assert.deepEqual(await browser.texts("#devices, #connect, #channels-list"), []);
     await assertAccessible(browser);
     await browser.screenshot(`${SHOTS}jobs-alone-1280.png`);

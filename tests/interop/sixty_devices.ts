@@ -33,7 +33,7 @@ function readings(hour: number): Sent[] {
         humidity: name === "cellar_climate" && isEnd ? 86 : 48 + Math.round(wave(i + 2, 6)),
       })
     ),
-    ...DOORS.map((name, i) => zigbee(name, i, { contact: (hour + i) % 9 !== 0 })),
+    ...DOORS.map((name, i) => zigbee(name, i, { contact: (hour + 2 * i) % 11 > 2 || isEnd })),
     zigbee("freezer", 1, { temperature: isEnd ? -8.9 : -19 + wave(0, 1) }),
     zigbee("sink_leak", 2, { water_leak: hour === 17 || hour === HOURS }),
     ...PLUGS.map((name, i): Sent => [
@@ -64,6 +64,8 @@ export async function sixtyDevices(): Promise<InProcessServer> {
   - {topic: zigbee2mqtt/+, field: contact, labels: {true: closed, false: open}}
   - {topic: tele/+/SENSOR, field: ENERGY.Power, unit: W}`,
   });
+  const named = Deno.readTextFileSync(site.file).replace("id: test", "id: house");
+  Deno.writeTextFileSync(site.file, named);
   await site.start();
   await site.publish(
     ...PLUGS.map((name): Sent => [`tele/${name}/LWT`, "Online", { retain: true }]),
