@@ -1,10 +1,14 @@
 /** How the tests of releases with a tab for each view find their way on today's page. */
-import type { Exception } from "./exception.ts";
+import type { Exception, Replacement } from "./exception.ts";
 
 const reason = "the page's wording or layout";
 const CLICKS = import.meta.resolve("../interop/page_clicks.mjs");
 
 const clickOnTab = (view: string) => `await browser.click("nav a[href='#${view}']");`;
+
+function afterOpeningTopics(step: string): Replacement {
+  return [step, `${clickOnTab("topics")}\n${step}`];
+}
 
 export const VIEWS_IN_TABS: Exception = {
   file: "interop/page_driver.mjs",
@@ -42,7 +46,7 @@ export const CARDS_UNDER_TOPICS: Exception = {
   reason,
   detail: "Only the view Topics has the cards of the latest messages.",
   replace: ["await browser.click(`.recent", `await shown("latest",`]
-    .map((step) => [step, `${clickOnTab("topics")}\n${step}`]),
+    .map(afterOpeningTopics),
 };
 
 export const ROW_OF_TABS: Exception = {
@@ -68,4 +72,31 @@ export const CHART_OF_CLIENTS: Exception = {
   ...WIDTH_OF_CHARTS,
   file: "interop/page_folded_alerts_test.ts",
   replace: [[OFFLINE, [clickOnTab("broker"), OFFLINE, clickOnTab("overview")].join("\n")]],
+};
+
+export const CHARTS_BESIDE_PINS: Exception = {
+  ...WIDTH_OF_CHARTS,
+  file: "interop/page_week_test.ts",
+  replace: [[
+    `await browser.until("main", "Pinned plots[^]*Publishes per second");`,
+    `await go("#broker");
+      await browser.until("main", "Publishes per second");
+      await go("#overview");
+      await browser.until("main", "Pinned plots");`,
+  ]],
+};
+
+export const CARD_BELOW_A_PATH: Exception = {
+  ...CARDS_UNDER_TOPICS,
+  file: "interop/recipes/proxies_test.ts",
+  replace: [
+    `await browser.click("main a[title='hall/lux']");`,
+    `await browser.until("main", "hall/lux");`,
+  ].map(afterOpeningTopics),
+};
+
+export const CARD_OF_A_METER: Exception = {
+  ...CARDS_UNDER_TOPICS,
+  file: "interop/page_single_values_test.ts",
+  replace: [afterOpeningTopics(`await browser.until("main", "power 19.0029");`)],
 };

@@ -5,7 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
-import { ROW_OF_TABS } from "./page_tabs.ts";
+import { CARD_BELOW_A_PATH, CHARTS_BESIDE_PINS, ROW_OF_TABS } from "./page_tabs.ts";
 import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, NAME_OF_A_PIN } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -19,6 +19,8 @@ export const RELEASE_0AE012C6: Release = {
   },
   exceptions: [
     ROW_OF_TABS,
+    CHARTS_BESIDE_PINS,
+    CARD_BELOW_A_PATH,
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS,

@@ -5,7 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
-import { ROW_OF_TABS } from "./page_tabs.ts";
+import { CHARTS_BESIDE_PINS, ROW_OF_TABS } from "./page_tabs.ts";
 import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -19,6 +19,7 @@ export const RELEASE_169433F4: Release = {
   },
   exceptions: [
     ROW_OF_TABS,
+    CHARTS_BESIDE_PINS,
     FOLDED_YAML,
     ...LATER_EXCEPTIONS,
     SLOW_START,

@@ -9,7 +9,14 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { CHART_OF_CLIENTS, ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
+import {
+  CARD_BELOW_A_PATH,
+  CARD_OF_A_METER,
+  CHART_OF_CLIENTS,
+  CHARTS_BESIDE_PINS,
+  ROW_OF_TABS,
+  WIDTH_OF_CHARTS,
+} from "./page_tabs.ts";
 import {
   FOLDED_YAML,
   FOLDED_YAML_OF_SENSORS,
@@ -39,6 +46,9 @@ export const RELEASE_1C7A1F63: Release = {
   },
   exceptions: [
     ROW_OF_TABS,
+    CHARTS_BESIDE_PINS,
+    CARD_BELOW_A_PATH,
+    CARD_OF_A_METER,
     WIDTH_OF_CHARTS,
     CHART_OF_CLIENTS,
     FOLDED_YAML,

@@ -10,7 +10,12 @@ import {
   withVersion,
 } from "./later_releases.ts";
 import type { Exception, Replacement } from "./exception.ts";
-import { ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
+import {
+  CARD_BELOW_A_PATH,
+  CHARTS_BESIDE_PINS,
+  ROW_OF_TABS,
+  WIDTH_OF_CHARTS,
+} from "./page_tabs.ts";
 import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS, NAME_OF_A_PIN } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -68,6 +73,8 @@ export const RELEASE_391B364C: Release = {
   },
   exceptions: [
     ROW_OF_TABS,
+    CHARTS_BESIDE_PINS,
+    CARD_BELOW_A_PATH,
     WIDTH_OF_CHARTS,
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,

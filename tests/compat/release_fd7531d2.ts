@@ -9,7 +9,14 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { CHART_OF_CLIENTS, ROW_OF_TABS, WIDTH_OF_CHARTS } from "./page_tabs.ts";
+import {
+  CARD_BELOW_A_PATH,
+  CARD_OF_A_METER,
+  CHART_OF_CLIENTS,
+  CHARTS_BESIDE_PINS,
+  ROW_OF_TABS,
+  WIDTH_OF_CHARTS,
+} from "./page_tabs.ts";
 import { NAME_OF_A_PIN, PRESELECTED_TOPIC, RANGE_OF_A_RULE } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
@@ -30,6 +37,9 @@ export const RELEASE_FD7531D2: Release = {
   },
   exceptions: [
     ROW_OF_TABS,
+    CHARTS_BESIDE_PINS,
+    CARD_BELOW_A_PATH,
+    CARD_OF_A_METER,
     WIDTH_OF_CHARTS,
     CHART_OF_CLIENTS,
     ...LATER_EXCEPTIONS.filter((exception) => !INCLUDED.includes(exception)),

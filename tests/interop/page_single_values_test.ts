@@ -41,7 +41,7 @@ Deno.test("the page shows each topic by its own values", async (t) => {
     await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
     await expectRule("value: text, equals: Home");
     await publish("meter", '{"power": 19.0028624843485}');
-    await go("overview");
+    await go("topics");
     await browser.until("main", "power 19.0029");
   });
 

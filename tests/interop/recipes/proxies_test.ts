@@ -159,6 +159,7 @@ Deno.test("the page and event streams work below a path of nginx", async () => {
   const login = { user: operator.userName, password: operator.password };
   for (const [path, opening] of [["/broker", token], ["/bare", ""]]) {
     await browser.open({ url: origin + path + opening, ...opening === "" && login });
+    await browser.click("nav a[href='#topics']");
     await browser.click("main a[title='hall/lux']");
     assert.match(await browser.download("button:text-is('Export CSV')"), /,215/);
     await browser.click("button:text-is('Publish')");
@@ -168,6 +169,7 @@ Deno.test("the page and event streams work below a path of nginx", async () => {
     assert.deepEqual(requests.filter((url) => !url.startsWith(origin + path)), []);
   }
   await browser.go(`${origin}/alone`);
+  await browser.click("nav a[href='#topics']");
   await browser.until("main", "hall/lux");
   // Earlier releases stored pins without the path.
   await browser.evaluate(
