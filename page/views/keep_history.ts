@@ -327,7 +327,7 @@ function toSave(offer: Offer, suggestion: Suggestion): Content {
   const edit = { change: "add-route", route } as const;
   const outcome = onlyAdds(suggestion)
     ? `The table ${route.table} now keeps ${added!.join(", ")}.`
-    : `The table ${route.table} stores ${filter} from now on. You can change it under Saved.`;
+    : `The table ${route.table} stores ${filter} from now on. You can change it under Settings.`;
   const disabled = isOutdated(offer, suggestion);
   // The lines of a further route need the table's first one, and those of a grown table replace it.
   const mayCopy = !isRemoved(route.table) && !onlyAdds(suggestion);
