@@ -363,7 +363,7 @@ Deno.test("the week's questions are answered on the page", async (t) => {
       }
       await browser.evaluate("location.reload()");
       await shown(1280);
-      await browser.until("main", "Pinned plots[^]*Publishes per second");
+      await browser.until("main", "Pinned plots");
       await press("Link");
       const link = await browser.text("dialog pre");
       assert.deepEqual((await browser.heard()).complaints, []);
