@@ -66,7 +66,7 @@ async function siteOf(count: number): Promise<ShortStart> {
 
 /** Opens the page of a broker that has only just started, and leaves it open. */
 async function visit(site: ShortStart, browser: Browser) {
-  await browser.open({ url: "about:blank" });
+  await browser.open({ url: `${site.url}/health` });
   await site.restart();
   await sleep(smoke ? 0 : 3_000);
   using client = await WireClient.connected(site.port);

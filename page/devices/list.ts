@@ -147,7 +147,11 @@ export function deviceList({ body, error }: Feed<DevicePage>): Content {
     body?.overflowed &&
       h("p.about", null, "The list of topics is full, so devices may be missing."),
     Object.entries(body?.unreadable ?? {}).map(([table, why]) =>
-      h("p.about.warn", null, `The devices of the table ${table} may be missing or old: ${why}`)
+      h(
+        "p.about.warn",
+        null,
+        `Devices${table && ` of the table ${table}`} may be missing or old: ${why}`,
+      )
     ),
     body && !state.me.payloads &&
       h("p.about", null, closedNote("Only saved devices are shown", PAYLOADS)),

@@ -49,7 +49,7 @@ export interface DevicePage {
   readonly limit: number;
   readonly loading: boolean;
   readonly overflowed: boolean;
-  /** Why tables could not be read, by their names. */
+  /** Why tables could not be read, by their names. The empty name stands for stored messages. */
   readonly unreadable?: Readonly<Record<string, string>>;
   /** These count all devices, whatever the search. */
   readonly counts: Readonly<Record<Narrowing | "reporting", number>>;

@@ -281,7 +281,7 @@ paths:
                   counts: {type: object}
                   loading: {type: boolean, description: "Stored messages or rows are still being read, so ask again."}
                   overflowed: {type: boolean, description: Some devices may be missing.}
-                  unreadable: {type: object, description: "Why a table could not be read, by its name."}
+                  unreadable: {type: object, description: "Why a table could not be read, by its name. The empty name stands for stored messages."}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/groups:

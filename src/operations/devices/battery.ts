@@ -1,6 +1,6 @@
 /** Finds a device's battery among its values. */
 import { shownNumber, type ValueDescription } from "../../topics/descriptions.ts";
-import { numberOf } from "../topics/values.ts";
+import { isStateValue, numberOf } from "../topics/values.ts";
 import type { LastValue } from "./source.ts";
 
 const LOW_PERCENT = 10;
@@ -9,12 +9,15 @@ const LOW_PERCENT = 10;
 const HIGHEST_VOLTAGE = 30;
 
 const NAME = "(^|[._/ ])(battery|batt|bat)[._/ ]?";
-const LEVEL = new RegExp(`${NAME}(level|percent|percentage|pct|state)?$`, "i");
+const LEVEL = new RegExp(`${NAME}(level|percent|percentage|pct|charge|soc)?$`, "i");
+const WORD = new RegExp(`${NAME}(state|status)$`, "i");
 const LOW = new RegExp(`${NAME}low$|low_?batt(ery)?$`, "i");
+const NONE = /externalPowerSource$|batteryLevelUnavailable$/;
 const OK = new RegExp(`${NAME}ok$`, "i");
 
 /** @param name a field, with the levels of its topic if it is the only one */
-export const isAboutBattery = (name: string) => [LEVEL, LOW, OK].some((each) => each.test(name));
+export const isAboutBattery = (name: string) =>
+  [LEVEL, WORD, LOW, OK, NONE].some((each) => each.test(name));
 
 export interface Battery {
   readonly percent: number | null;
@@ -26,7 +29,7 @@ function percentIn(number: number, name: string, { unit }: ValueDescription): nu
   if (unit !== undefined) return unit === "%" ? number : undefined;
   // Zigbee counts in halves of a percent, but a lithium cell has 3.5 V.
   const isVoltage = !Number.isInteger(number) && number < HIGHEST_VOLTAGE &&
-    (number < 5 || !Number.isInteger(2 * number)) && !/pe?r?c/i.test(name);
+    (number < 5 || !Number.isInteger(2 * number)) && !/pe?r?c|soc|charge/i.test(name);
   return isVoltage ? undefined : number;
 }
 
@@ -35,14 +38,17 @@ export function batteryOf(
 ): Battery {
   let percent: number | null = null;
   let isFlagged = false;
+  let hasNone = false;
   for (const [name, { value }, about] of values) {
     const number = value === null ? undefined : numberOf(value);
     if (number === undefined) isFlagged ||= /^(low|critical|empty)$/i.test(`${value}`);
+    else if (NONE.test(name)) hasNone ||= number === 1;
     else if (LOW.test(name)) isFlagged ||= number === 1;
     else if (OK.test(name)) isFlagged ||= number === 0;
-    else if (typeof value !== "boolean" && !/^(on|off)$/i.test(`${value}`)) {
+    else if (LEVEL.test(name) && !isStateValue(value!)) {
       percent ??= percentIn(shownNumber(about, number), name, about) ?? null;
     }
   }
+  if (hasNone) percent = null;
   return { percent, isLow: isFlagged || (percent ?? Infinity) < LOW_PERCENT };
 }

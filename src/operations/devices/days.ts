@@ -75,15 +75,21 @@ export class Days {
     const hours = Map.groupBy(rows, ([at]) => Math.max(0, Math.floor((at - from) / HOUR_MS)));
     // A value holds until the next one, and after the last one unless the device has fallen silent.
     const endMs = source.atMs! + (source.silentAfterMs ?? Infinity) < nowMs ? last.atMs : nowMs;
+    // An hour shows that a door was open, however briefly, and open may be `false`.
+    const leadOfTrueMs = rows.reduce(
+      (sum, row, i) =>
+        sum + (levelOf(row.at(-1)) ? 1 : -1) * ((rows[i + 1]?.[0] ?? nowMs) - row[0]),
+      0,
+    );
+    const rarest = leadOfTrueMs > 0 ? Math.min : Math.max;
     let held = rows.length === 0 ? levelOf(last.value) : null;
     return Array.from({ length: HOURS }, (_, hour) => {
       const own = hours.get(hour) ?? [];
-      // An hour shows that a door was open, however briefly.
       const levels = isState
         ? [held, ...own.map((row) => levelOf(row.at(-1)))].filter((each) => each !== null)
         : [own[0]?.at(-2) ?? held].filter((each) => typeof each === "number");
       held = levelOf(own.at(-1)?.at(-1)) ?? held;
-      return levels.length === 0 || from + hour * HOUR_MS > endMs ? null : Math.max(...levels);
+      return levels.length === 0 || from + hour * HOUR_MS > endMs ? null : rarest(...levels);
     });
   }
 }

@@ -20,6 +20,9 @@ const DEEPEST = 16;
 /** Matches the level below which the manual's bridges have their `status_topic`. */
 const SITES = /^(sites?|gateways?)$/i;
 
+/** What a topic may have in common with others, and its device's depth if `fewest` devices have that. */
+type TopicKind = readonly [kind: string, depth: number, fewest: number];
+
 class TopicPath {
   readonly levels: readonly string[];
   /** The topic up to each depth, beginning with the empty one. */
@@ -29,6 +32,9 @@ class TopicPath {
   readonly own: number;
   /** The depth of the deepest level that claims it, or 0. */
   owner = 0;
+  /** True if it is its owner's, whatever other topics there are. */
+  isPart = false;
+  kinds: readonly TopicKind[] = [];
 
   constructor(readonly topic: string, readonly traits: MessageTraits) {
     const all = levelsOf(topic);
@@ -39,14 +45,24 @@ class TopicPath {
     this.isStatus = traits.form === "online" || traits.form === "offline";
     // In `status/pump`, the last level is the device.
     const isNamed = soundsLikePresence(levels.at(-2) ?? "") && !isGeneric(levels.at(-1)!);
-    this.own = this.isStatus ? Math.max(1, levels.length - (isNamed ? 0 : 1)) : namingDepth(levels);
+    const below = isNamed ? 0 : topic.endsWith("/state/conn") ? 2 : 1;
+    this.own = this.isStatus ? Math.max(1, levels.length - below) : namingDepth(levels);
   }
 
   /** Returns true if the level at this depth names a device, whatever else there is. */
   isNamedAt(depth: number): boolean {
     const { levels } = this;
     const isTasmota = levels[depth - 2] === "tele" && depth === levels.length - 1;
-    return isTasmota || isSerial(levels[depth - 1]);
+    const isRadio = levels[0] === "rtl_433" && levels[2] === "devices" &&
+      depth === levels.length - 1;
+    return isTasmota || isRadio || isSerial(levels[depth - 1]);
+  }
+
+  /** Returns true for a light of an ESPHome node, however many that has. */
+  get isComponent(): boolean {
+    const { levels, owner } = this;
+    return owner > 0 && levels.length === owner + 3 && levels.at(-1) === "state" &&
+      /^(light|fan)$/.test(levels[owner]);
   }
 }
 
@@ -66,6 +82,8 @@ class Sets {
 class Grouping {
   /** The levels that have a status topic. */
   readonly #withStatus = new Set<string>();
+  /** Homie says what a device is. */
+  readonly #ofHomie = new Set<string>();
   /** The devices that are known below each level. */
   readonly #below = new Sets();
   /** The JSON topics below each level that only it claims. */
@@ -80,6 +98,7 @@ class Grouping {
   noteStatus({ topic, isStatus, prefixes, levels, own }: TopicPath): void {
     if (!isStatus) return;
     this.#withStatus.add(prefixes[own]);
+    if (levels.at(-1) === "$state") this.#ofHomie.add(prefixes[own]);
     if (this.ofBridges.has(topic) || SITES.test(levels[own - 2] ?? "")) {
       this.#gateways.add(prefixes[own]);
     }
@@ -91,43 +110,52 @@ class Grouping {
       this.#withStatus.has(prefixes[depth]) || path.isNamedAt(depth);
     path.owner = path.isStatus ? path.own : levels.length;
     while (path.owner > 0 && !claims(path.owner)) path.owner--;
-    for (const [kind, depth] of this.#kindsOf(path)) this.#alike.add(kind, prefixes[depth]);
+    path.isPart = path.own <= path.owner || path.isComponent ||
+      this.#ofHomie.has(prefixes[path.owner]);
+    if (!path.isPart) path.kinds = [...this.#kindsOf(path)];
+    for (const [kind, depth] of path.kinds) this.#alike.add(kind, prefixes[depth]);
   }
 
-  /** Yields what a topic may have in common with those of other devices, and the depth of its device. */
-  *#kindsOf(path: TopicPath): Iterable<[kind: string, depth: number, fewest: number]> {
+  *#kindsOf(path: TopicPath): Iterable<TopicKind> {
     const { prefixes, levels, traits, owner, own } = path;
     const fewestAt = (depth: number) =>
       owner > 0 && isChannel(levels[depth - 1]) ? MOST_CHANNELS + 1 : FEWEST_ALIKE;
-    if (path.isStatus || own <= owner) return;
     if (traits.form === "keys") {
       if (traits.keys) yield [`${prefixes[owner]}#${traits.keys}`, own, fewestAt(own)];
       return;
     }
     // What has a serial number is one device, however alike its parts are.
-    if (owner > 0 && isSerial(levels[owner - 1]) && !this.#withStatus.has(prefixes[owner])) return;
+    const hasStatus = this.#withStatus.has(prefixes[owner]);
+    if (owner > 0 && isSerial(levels[owner - 1]) && !hasStatus) return;
     for (let depth = owner + 1; depth < own; depth++) {
       const rest = levels.slice(depth).join("/");
       yield [`${prefixes[depth - 1]}/+/${rest}`, depth, fewestAt(depth)];
     }
-    const stem = /^(.*?)\d+$/.exec(levels[own - 1].slice(-32))?.[1];
-    if (stem !== undefined) yield [`${prefixes[own - 1]}/${stem}+`, own, MOST_CHANNELS + 1];
+    const many = MOST_CHANNELS + 1;
+    if (own - 1 > owner) yield [`${prefixes[owner]}/#/${levels[own - 1]}`, own - 1, many];
+    // Numbered topics right below a machine's own status are its tags.
+    const last = hasStatus && owner > 1 && own === owner + 1 ? owner : own;
+    for (let depth = owner + 1; depth <= last; depth++) {
+      const stem = /^(.*?)\d+$/.exec(levels[depth - 1].slice(-32))?.[1];
+      if (stem !== undefined) yield [`${prefixes[depth - 1]}/${stem}+`, depth, many];
+    }
   }
 
   /** Returns the depth of the topic's device if it is one of many alike, and else 0. */
   #depthAmongAlike(path: TopicPath): number {
-    let deepest = 0;
-    for (const [kind, depth, fewest] of this.#kindsOf(path)) {
-      if (this.#alike.size(kind) >= fewest) deepest = depth;
-    }
-    return deepest;
+    const shared = path.kinds.filter(([kind, , fewest]) => this.#alike.size(kind) >= fewest);
+    // Numbered topics are the values of a device if that is one of many itself.
+    const above = shared.filter(([, depth]) => depth < path.own);
+    return Math.max(0, ...(above.length > 0 ? above : shared).map(([, depth]) => depth));
   }
 
   noteDevice(path: TopicPath): void {
     const { prefixes, owner, own, traits } = path;
     const alike = this.#depthAmongAlike(path);
     if (alike > 0 && alike < own) this.#fleets.add(prefixes[alike - 1]);
-    if (alike === 0 && traits.form === "keys") this.#unclaimed.add(prefixes[owner], prefixes[own]);
+    if (alike === 0 && traits.form === "keys" && !path.isPart) {
+      this.#unclaimed.add(prefixes[owner], prefixes[own]);
+    }
     const device = alike || owner;
     for (let depth = 1; depth < device; depth++) this.#below.add(prefixes[depth], prefixes[device]);
   }
@@ -144,7 +172,7 @@ class Grouping {
 
   idOf(path: TopicPath): string {
     const { prefixes, owner, own, traits, levels } = path;
-    if (path.isStatus || own <= owner) return prefixes[owner];
+    if (path.isPart) return prefixes[owner];
     const alike = this.#depthAmongAlike(path);
     const isOwned = owner > 0 && !this.#isGateway(path);
     if (traits.form === "keys") return prefixes[isOwned && alike === 0 ? owner : own];
@@ -152,11 +180,11 @@ class Grouping {
     while (depth > owner && !this.#fleets.has(prefixes[depth - 1])) depth--;
     if (alike > 0 || depth > owner) return prefixes[Math.max(alike, depth)];
     if (isOwned) return prefixes[owner];
-    // The first level that names something. A gateway's own values have none.
+    // The first level that names something. A gateway's own values stand right below it.
     const first = levels.findIndex((level, i) =>
       i >= owner && i < own - 1 && level !== "" && (i === 0 || !isGeneric(level))
     );
-    return prefixes[first < 0 ? owner || own : first + 1];
+    return prefixes[first >= 0 ? first + 1 : owner > 0 && own === owner + 1 ? owner : own];
   }
 }
 

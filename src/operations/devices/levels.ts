@@ -3,14 +3,14 @@ import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
 
 /** Matches a level that says what a message is, and not whose. */
 const GENERIC =
-  /^(state|status\d*|value|values|data|json|telemetry|tele|readings?|measurements?|metrics|sensors?|binary_sensor|events?|rpc|up|uplink|join|result|info\d*|loop|attributes|config)$/i;
+  /^(state|status\d*|value|values|data|json|telemetry|tele|readings?|measurements?|metrics|sensors?|binary_sensor|events?|rpc|up|uplink|join|result|info\d*|loop|attributes|config|v)$/i;
 
 /** Matches a level that ends in a MAC address, a UUID or another long number. */
 const SERIAL = /(^|[^\da-z])(0x)?(?=[a-f]*\d)[\da-f]{6,}$|[\da-f]{2}([:-][\da-f]{2}){5}$|\d{8}$/i;
 const LONGEST_SERIAL = 80;
 
 /** Matches the relays, strings and phases of one device. */
-const CHANNEL = /^((\w+:)?\d|(l|phase_?)[123abc])$/i;
+const CHANNEL = /^(\d|\w+:\d+|(l|phase_?)[123abc])$/i;
 
 const COMMAND = /^(cmnd|cmd|commands?|set|get|downlink|requests?|responses?|reply|replies)$/i;
 
@@ -24,8 +24,10 @@ export const isSerial = (level: string) => level.length <= LONGEST_SERIAL && SER
 
 function isCommand(levels: readonly string[]): boolean {
   const [before, last] = [levels.at(-2), levels.at(-1)];
-  // A Shelly is called on `rpc` and reports on `events/rpc`. Victron is written to on `W`.
+  // A Shelly is called on `rpc` and reports on `events/rpc`. Victron is written to on `W`,
+  // and a vehicle of VDA 5050 gets its `order`.
   return levels.some((level) => COMMAND.test(level)) || last === "rpc" && before !== "events" ||
+    /^(order|instantActions)$/.test(last!) && /^v\d/.test(levels.at(-4) ?? "") ||
     levels.includes("down") && levels.includes("devices") ||
     /^[RW]$/.test(levels[0]) && isSerial(levels[1] ?? "");
 }

@@ -69,7 +69,9 @@ export class DeviceLine {
       death?.order && !death.isOutdated &&
       readings.every((each) => !each.order || each.isOutdated || isAfter(death, each))
     );
-    const isOffline = offlineMs > Math.max(readMs - OUTLIVED_MS, latestOf(online));
+    // What keeps an `availability` always says when its device is back, and may repeat old readings.
+    const isKept = this.sources.some(({ topic }) => topic.endsWith("/availability"));
+    const isOffline = offlineMs > Math.max(isKept ? 0 : readMs - OUTLIVED_MS, latestOf(online));
     // A topic that the device gave up long before its last message says nothing of its habits.
     const isSilent = readings.some(({ atMs, silentAfterMs = Infinity }) =>
       nowMs - readMs > silentAfterMs && readMs - atMs! <= silentAfterMs

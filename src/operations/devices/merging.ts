@@ -21,9 +21,9 @@ function merged(earlier: DeviceSource, later: DeviceSource): DeviceSource {
     }
     return [...values.values()];
   };
-  const { topic, by, named, atMs, traits, order, isOutdated, unreadBeforeMs } = later;
+  const { topic, by, named, atMs, repeatedMs, traits, order, isOutdated, unreadBeforeMs } = later;
   return {
-    ...{ topic, by, named, atMs, traits, order, isOutdated, unreadBeforeMs },
+    ...{ topic, by, named, atMs, repeatedMs, traits, order, isOutdated, unreadBeforeMs },
     silentAfterMs: later.silentAfterMs ?? (isSameMessage ? earlier.silentAfterMs : undefined),
     batteries: both(({ batteries }) => batteries),
     values: () => both((source) => source.values()),
@@ -61,7 +61,9 @@ export async function mergedSources(
     if (decoded.has(topic) || isJob(topic)) continue;
     const known = sources.get(topic);
     if (!known) sources.set(topic, message);
-    else if (atMs! - known.atMs! > UNSTORED_MS) sources.set(topic, merged(known, message));
+    else if (atMs! - (known.repeatedMs ?? known.atMs!) > UNSTORED_MS) {
+      sources.set(topic, merged(known, message));
+    }
   }
   return [...sources.values()];
 }

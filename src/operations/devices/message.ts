@@ -22,21 +22,27 @@ export interface MessageTraits {
 const NO_METRIC = /^metrics\.(alias \d+$|bdSeq$|(Node|Device) Control\/|Properties\/)/;
 
 const ONLINE = /^(online|connected|available|ready|sleeping)$/i;
-const OFFLINE = /^(offline|disconnected|unavailable|lost|connection lost)$/i;
+const OFFLINE = /^(offline|disconnected|unavailable|lost|connection ?(lost|broken))$/i;
 
 /** On these, `true` and 1 mean online. On `status` they may be a machine's code. */
 const FLAG_LEVEL = /^(online|lwt|availability)$/i;
 
 /** The keys under which a status in JSON has its word. */
-const STATUS_KEYS = ["state", "status", "online", "connected"];
+const STATUS_KEYS = ["state", "status", "online", "connected", "connectionState"];
+
+/** Matches what stands beside the `value` of one tag. */
+const BESIDE_VALUE = /^(ts|t|time|timestamp|q|quality|units?|name|type|status)$/i;
+
+/** An object may have a key `toString` of its own. */
+const textOf = (value: unknown) => typeof value === "object" ? "" : String(value);
 
 function presenceIn(topic: string, document: Record<string, unknown>, single: unknown) {
   const [before = "", last = before] = topic.split("/").slice(-2);
   const isStatusTopic = soundsLikePresence(last) || soundsLikePresence(before) ||
-    /^(state|connection|will)$/i.test(last);
+    /^(state|conn|connection|will)$/i.test(last);
   if (!isStatusTopic) return undefined;
   const key = STATUS_KEYS.find((each) => each in document);
-  const word = beforeNul(String(single ?? (key && document[key]))).trim();
+  const word = beforeNul(textOf(single ?? (key && document[key]))).trim();
   const isFlag = FLAG_LEVEL.test(last) || key === "online" && soundsLikePresence(last);
   if (ONLINE.test(word) || isFlag && /^(true|1)$/i.test(word)) return "online";
   return OFFLINE.test(word) || isFlag && /^(false|0)$/i.test(word) ? "offline" : undefined;
@@ -57,7 +63,9 @@ export function traitsOf(topic: string, document: unknown): MessageTraits {
   const hasReadings = form === "online" && names.length > 1;
   if (form !== undefined) return hasReadings ? { form, keys: names.join() } : { form };
   const isAlert = ["rule", "since", "text"].every((key) => key in whole) &&
-    /^(firing|resolved)$/.test(`${document.state}`);
+    /^(firing|resolved)$/.test(textOf(document.state));
+  const isTag = "value" in whole && names.every((it) => it === "value" || BESIDE_VALUE.test(it));
+  if (isTag) return { form: "single" };
   if (isAlert) return { form: "alert" };
   return { form: "keys", keys: names.join() };
 }
@@ -70,9 +78,8 @@ export function fieldsOf(topic: string, document: unknown): FieldValues {
   const read = (part: Record<string, unknown>, isValid: boolean) => {
     const { [INVALID]: _, payload_b64: __, [REPAIRED_PAYLOAD]: own, ...rest } = part;
     // A repaired payload has its whole text beside its values.
-    if (/^\s*[{[]/.test(`${rest[BARE_FIELD]}`) && typeof rest[BARE_FIELD] === "string") {
-      rest[BARE_FIELD] = own;
-    }
+    const text = rest[BARE_FIELD];
+    if (typeof text === "string" && /^\s*[{[]/.test(text)) rest[BARE_FIELD] = own;
     visitValues(isSparkplug ? { metrics: rest.metrics } : rest, (field, value) => {
       if (fields.size >= MOST_FIELDS || NO_METRIC.test(field)) return;
       const short = typeof value === "string" ? beforeNul(value).slice(0, LONGEST_STATE) : value;
@@ -81,5 +88,11 @@ export function fieldsOf(topic: string, document: unknown): FieldValues {
   };
   read(document, true);
   read(movedValuesOf(document) ?? {}, false);
+  // Kepware marks a tag that it could not read.
+  for (const field of fields.keys()) {
+    if (field.endsWith("].v") && fields.get(`${field.slice(0, -1)}q`) === false) {
+      fields.set(field, null);
+    }
+  }
   return fields;
 }

@@ -19,7 +19,8 @@ const DETECTED =
   /(^|[._ ])(water_?leak|leak|flood|smoke|gas|carbon_monoxide|contact|door|window|gate|occupancy|presence|motion|vibration)$/i;
 
 /** Matches numbers that a device has beside its readings. */
-const OWN = /free_?mem|mem_?free|cpu_?temp|countdown|identify|(^|[._])(mqtt|sleep|load_?avg)/i;
+const OWN =
+  /free_?mem|mem_?free|cpu_?temp|countdown|identify|\$|[rt]xInfo|(^|[._])(mqtt|sleep|load_?avg|(a?dr|margin|tF|q|quality|headerId)$)/i;
 
 /** The kinds of value, with the most wanted first. */
 export const Rank = {
@@ -35,17 +36,21 @@ export const Rank = {
   Label: 9,
 } as const;
 
+const withoutUnit = (name: string) => name.replace(/(?<=temperature)_[CF]$/, "");
+
 /** Returns a value's field, or for a single value the end of its topic in the form of a field. */
 export function fieldName(topic: string, field: string): string {
-  if (field !== BARE_FIELD && field !== "value") return field;
+  if (field !== BARE_FIELD && field !== "value") return withoutUnit(field);
   const levels = topic.split("/");
-  return levels.slice(0, namingDepth(levels)).slice(-2).join(".");
+  // ESPHome ends each topic with `state`, but Victron's `State` is a code of its own.
+  const depth = levels.at(-1) === "State" ? levels.length : namingDepth(levels);
+  return withoutUnit(levels.slice(0, depth).slice(-2).join("."));
 }
 
 /** @param name the result of `fieldName` */
 export function rankOf(name: string, { value, atMs }: LastValue): number {
   if (isLabel(name) || isTimeOfReceipt(value, atMs)) return Rank.Label;
-  if (isAboutBattery(name) || OWN.test(name)) return Rank.Sideline;
+  if (isAboutBattery(name) && !/soc$/i.test(name) || OWN.test(name)) return Rank.Sideline;
   const isState = value !== null && isStateValue(value);
   if (!isState && isFavourite(name)) return Rank.Favourite;
   if (isSideline(name)) {
@@ -53,7 +58,7 @@ export function rankOf(name: string, { value, atMs }: LastValue): number {
       ? Rank.Counter
       : Rank.Sideline;
   }
-  if (DETECTED.test(name)) return Rank.Detected;
+  if (DETECTED.test(name) || /^(open|closed?)$/i.test(`${value}`)) return Rank.Detected;
   if (!isState) return soundsLikeCounter(name) ? Rank.Counter : Rank.Number;
   if (soundsLikeState(name) || /relay|switch|output/i.test(name)) return Rank.State;
   return numberOf(value) === undefined ? Rank.Sideline : Rank.Flag;

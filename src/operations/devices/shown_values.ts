@@ -80,7 +80,9 @@ export function valuesOf(line: DeviceLine, descriptions: Descriptions): LineValu
       readSparkplugTopic(topic).sender === readSparkplugTopic(source.topic).sender &&
       [last.field, last.place?.column ?? ""].some((each) => isSameField(each, value_column))
     );
-    const guessed = rankOf(key, last);
+    // One probe of a living device may have stopped.
+    const isStale = line.heardMs - source.atMs! > (source.silentAfterMs ?? Infinity);
+    const guessed = Math.max(rankOf(key, last), isStale ? Rank.Sideline : 0);
     const isDescribed = (about?.name ?? about?.unit ?? about?.labels) !== undefined &&
       guessed < Rank.Sideline;
     const rank = fires && guessed < Rank.Label
@@ -98,7 +100,10 @@ function pathOf({ id }: DeviceLine, { source: { topic, by }, last: { field } }: 
   const isOwn = by !== undefined || readSparkplugTopic(topic).kind !== undefined;
   const path = [
     ...isOwn ? [] : levels.slice(isBelow ? id.split("/").length : 0),
-    ...field === BARE_FIELD ? [] : field.split("."),
+    ...field === BARE_FIELD
+      ? []
+      : field.match(/(\[[^\]]*\]|[^.])+/g)?.map((part) => part.replace(/^values\[(.+)\]$/, "$1")) ??
+        [],
   ];
   return path.length > 0 ? path : ["value"];
 }

@@ -1,5 +1,5 @@
 /** Tells by a device's recent rows after which pause it is silent. */
-import { SHORTEST_PAUSE_MS, silenceAfter } from "../topics/measurements.ts";
+import { SHORTEST_PAUSE_MS, SHORTEST_SILENCE_MS, silenceAfter } from "../topics/measurements.ts";
 import { StateRuns } from "../topics/state_runs.ts";
 import { isStateValue, numberOf, type PayloadValue } from "../topics/values.ts";
 
@@ -7,13 +7,14 @@ import { isStateValue, numberOf, type PayloadValue } from "../topics/values.ts";
 const AMBIENT = /temp(erature)?(_?[cf])?$|celsius|hum(idity)?$|pressure|co2/i;
 
 /** Matches what a user sets, and what may stay as it is for months. */
-const SETTING = /set_?point|target/i;
+const SETTING = /set_?point|target|brightness|(^|[._])pos(ition)?$/i;
 
 /** A device rests if its value is no more than this share of its peak. */
 const REST_SHARE = 0.02;
 
 /** The pauses of a sensor with a timer differ by less than this factor, even if it loses some. */
 const SAMPLED_SPREAD = 2.5;
+const FEWEST_SAMPLES = 20;
 
 /** A repeat within this time may be the same report, sent twice. */
 const ECHO_MS = 30_000;
@@ -55,13 +56,17 @@ export function silentAfterMs(
 ): number {
   if (readings.length === 0) return isSampled(times) ? silenceAfter(times) : Infinity;
   const sizeOf = (value: PayloadValue) => Math.abs(numberOf(value) ?? 0);
-  const isAmbient = AMBIENT.test(name) && !SETTING.test(name);
+  if (SETTING.test(name)) return afterState(readings);
+  const isAmbient = AMBIENT.test(name);
   const isSwitch = !isAmbient && readings.every(([, value]) => [0, 1].includes(sizeOf(value)));
   if (isSwitch || readings.every(([, value]) => isStateValue(value))) return afterState(readings);
   const peak = Math.max(...readings.map(([, value]) => sizeOf(value)));
   const rests = (value: PayloadValue) => !isAmbient && sizeOf(value) <= REST_SHARE * peak;
   // Many machines report only while they work, and say once that they have stopped.
   if (rests(readings.at(-1)![1]) && !repeats(readings, rests)) return Infinity;
-  if (isSampled(times) || repeats(readings)) return silenceAfter(times);
+  // A few changes in quick succession are one event, and show no timer.
+  const isBrief = !isAmbient && times.length < FEWEST_SAMPLES &&
+    times.at(-1)! - times[0] < SHORTEST_SILENCE_MS;
+  if (isSampled(times) && !isBrief || repeats(readings)) return silenceAfter(times);
   return isAmbient ? Math.max(silenceAfter(times), silenceAfter([])) : Infinity;
 }

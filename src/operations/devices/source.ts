@@ -26,6 +26,8 @@ export interface DeviceSource {
   readonly named?: Readonly<Record<string, Cell>>;
   /** When the broker received the last one. It is undefined for a device that only an alert names. */
   readonly atMs?: number;
+  /** When the last row came, if it only repeated an old reading. */
+  readonly repeatedMs?: number;
   readonly traits: MessageTraits;
   /** Those of its values that may be about its battery. */
   readonly batteries: readonly LastValue[];

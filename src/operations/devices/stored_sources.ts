@@ -6,48 +6,35 @@ import { errorText } from "../../platform/log/log.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { layoutOf, TableDevices } from "./table_devices.ts";
 
-/** After this time of reading recent rows, the last rows of all devices are read again. */
-const LONGEST_ROUND_MS = 1_500;
+/** One request lets recent rows be read for this long. */
+const LONGEST_READING_MS = 1_500;
 
-/** A round that takes longer than this is followed by a rest of twice its time. */
-const QUICK_ROUND_MS = 200;
+/** A scan that takes longer than `fromMs` is followed by a rest of a multiple of its time. */
+const REST = { fromMs: 100, factor: 5 };
 
-const QUERIES_AT_ONCE = 4;
+const QUERIES_AT_ONCE = 2;
 
 export class StoredSources {
   tables: readonly TableDevices[] = [];
-  /** Why a table could not be read in the last round, by its name. */
+  /** Why a table could not be read since the last scan, by its name. */
   readonly failures = new Map<string, string>();
-  /** These settle when the current round has read the last rows, and when it has ended. */
-  scanned: Promise<void> = Promise.resolve();
-  round: Promise<void> | undefined;
   #ingest: Ingest | undefined;
+  #scanning: Promise<void> | undefined;
+  #reading: Promise<unknown> | undefined;
   #restUntil = 0;
 
   constructor(private readonly clock: Clock) {}
 
-  /** Begins a round, unless one is under way or has only just ended. */
-  refresh(ingest: Ingest | undefined, settings: Settings): void {
-    const { clock } = this;
+  /** Follows a change of the configuration. */
+  configure(ingest: Ingest | undefined, settings: Settings): void {
     const before = this.tables;
     this.tables = ingest?.store.tables.map((table, place) => {
       const layout = layoutOf(table, settings);
       const isSame = ingest.store === this.#ingest?.store &&
         isDeepStrictEqual(before[place]?.layout, layout);
-      return isSame ? before[place] : new TableDevices(ingest.store, place, layout, clock);
+      return isSame ? before[place] : new TableDevices(ingest.store, place, layout, this.clock);
     }) ?? [];
     this.#ingest = ingest;
-    const isNew = this.tables.some(({ isScanned }) => !isScanned);
-    if (ingest === undefined || this.round || !isNew && clock.monotonic() < this.#restUntil) return;
-    const began = clock.monotonic();
-    const { tables } = this;
-    this.scanned = this.#scan(ingest, tables);
-    this.round = this.scanned.then(() => this.#readRecent(tables)).finally(() => {
-      const tookMs = clock.monotonic() - began;
-      const rests = tookMs > QUICK_ROUND_MS && !tables.some((table) => this.isLoading(table));
-      this.#restUntil = rests ? clock.monotonic() + 2 * tookMs : 0;
-      this.round = undefined;
-    });
   }
 
   isLoading({ isScanned, devices, layout }: TableDevices): boolean {
@@ -55,25 +42,46 @@ export class StoredSources {
       (!isScanned || devices.values().some(({ readId }) => readId === undefined));
   }
 
-  async #scan(ingest: Ingest, tables: readonly TableDevices[]): Promise<void> {
-    for (const [place, table] of tables.entries()) {
+  /** Reads each device's last row, unless that has only just been done. */
+  async scan(): Promise<void> {
+    const isNew = this.tables.some(({ isScanned }) => !isScanned);
+    if (!isNew && this.clock.monotonic() < this.#restUntil) return;
+    await (this.#scanning ??= this.#scan().finally(() => this.#scanning = undefined));
+  }
+
+  async #scan(): Promise<void> {
+    const began = this.clock.monotonic();
+    const ingest = this.#ingest;
+    for (const [place, table] of this.tables.entries()) {
       await this.#noting(table, async () => {
-        await ingest.waiting.commit(place);
+        await ingest!.waiting.commit(place);
         await table.scan();
         this.failures.delete(table.layout.table);
       });
     }
+    const tookMs = this.clock.monotonic() - began;
+    this.#restUntil = tookMs > REST.fromMs ? began + REST.factor * tookMs : 0;
+  }
+
+  /** Counts the devices whose last rows do not say enough. */
+  get unread(): number {
+    return this.tables.reduce((sum, table) => sum + table.unread().length, 0);
+  }
+
+  /** Reads the recent rows of those devices, or of as many as there is time for. */
+  async readRecent(): Promise<void> {
+    await (this.#reading ??= this.#readRecent().finally(() => this.#reading = undefined));
   }
 
   /** Those that were never read come first, and of those the ones that may be dead. */
-  async #readRecent(tables: readonly TableDevices[]): Promise<void> {
-    const until = this.clock.monotonic() + LONGEST_ROUND_MS;
-    const due = tables.flatMap((table) => table.unread().map((device) => ({ table, device })))
+  #readRecent(): Promise<unknown> {
+    const until = this.clock.monotonic() + LONGEST_READING_MS;
+    const due = this.tables.flatMap((table) => table.unread().map((device) => ({ table, device })))
       .sort(({ device: a }, { device: b }) =>
         (a.readId ?? -1) - (b.readId ?? -1) || a.atMs - b.atMs
       )
       .values();
-    await Promise.all(Array.from({ length: QUERIES_AT_ONCE }, async () => {
+    return Promise.all(Array.from({ length: QUERIES_AT_ONCE }, async () => {
       for (const { table, device } of due) {
         if (this.clock.monotonic() > until) return;
         if (this.failures.has(table.layout.table)) continue;

@@ -21,6 +21,9 @@ const MOST_DEVICES = 50_000;
 
 /** So many rows have the values of a device that sends only what has changed. */
 const RECENT_ROWS = 20;
+/** In a larger table, more rows are read only of a device that is overdue or sends its values in parts. */
+const MOST_READ_DEEPLY = 200;
+
 const IDS_AT_ONCE = 500;
 
 /**
@@ -175,26 +178,38 @@ export class TableDevices {
   }
 
   async readRecent(device: StoredDevice): Promise<void> {
-    const { topic, cells, atMs } = device;
+    const pace = new Pace(this.clock);
+    const isFirst = device.readId === undefined;
+    // It takes many rows to see whether a device repeats a state, and to find a rare value.
+    let isDeep = this.#isOverdue(device) || isFirst && this.devices.size <= MOST_READ_DEEPLY;
+    let { rows, isAll } = await this.#rowsOf(device, isDeep ? ENOUGH_READINGS : RECENT_ROWS);
+    const skipsRows = device.skipsRows(rows);
+    await device.addRecent(rows, isAll, pace);
+    if (!isDeep && !isAll && (device.isPartial && skipsRows || this.#isOverdue(device))) {
+      ({ rows, isAll } = await this.#rowsOf(device, ENOUGH_READINGS));
+      await device.addRecent(rows, isAll, pace);
+      isDeep = true;
+    }
+    if (!isDeep && !isAll) device.silentAfterMs = undefined;
+  }
+
+  async #rowsOf({ topic, cells, storedMs }: StoredDevice, limit: number) {
     const { by } = this.layout;
-    // It takes many rows to see whether a device repeats a state.
-    const isJudged = this.#isOverdue(device);
     const { rows, next } = await this.#reader.query({
       table: this.place,
       topic,
-      to: atMs + 1,
+      to: storedMs + 1,
       conditions: by.flatMap(({ name }, i) =>
         cells[i] === null ? [] : { column: columnName(name), is: "=", value: cells[i] } as const
       ),
-      limit: isJudged ? ENOUGH_READINGS : RECENT_ROWS,
+      limit,
     });
     const lacking = by.filter((_, i) => cells[i] === null);
-    const own = rows.filter(({ doc }) =>
-      lacking.every(({ source }) =>
-        new RowValues(topic, doc, parsedJson(doc) ?? {}).found(source) === null
-      )
-    );
-    await device.addRecent(own, next === undefined, new Pace(this.clock));
-    if (!isJudged) device.silentAfterMs = undefined;
+    const lacks = (doc: string, { source }: Column) =>
+      new RowValues(topic, doc, parsedJson(doc) ?? {}).found(source) === null;
+    return {
+      rows: rows.filter(({ doc }) => lacking.every((column) => lacks(doc, column))),
+      isAll: next === undefined,
+    };
   }
 }

@@ -13,6 +13,9 @@ import { SparkplugMessages } from "./sparkplug_messages.ts";
 
 export type TimedTopic = readonly [seen: SeenTopic, atMs: number];
 
+/** An AMQP client can send jobs and readings to the same exchange, so only a name tells them apart. */
+const JOB = /(^|\/)(jobs?|tasks?)(\/|$)/i;
+
 /** Only the traits are kept, since a tree can have far more topics than a page has lines. */
 class LastMessage implements DeviceSource {
   readonly traits: MessageTraits;
@@ -75,7 +78,7 @@ export class TreeSources {
         sparkplug.add(seen, atMs);
         continue;
       }
-      if (seen.bytes === 0 && seen.retain) continue;
+      if (seen.bytes === 0 && seen.retain || seen.hasAmqpSender && JOB.test(seen.topic)) continue;
       if (!source?.isCurrent || source.longest !== longest) {
         this.#known.set(seen, source = new LastMessage(seen, atMs, longest));
         await pace.yieldIfDue();

@@ -3,17 +3,14 @@
  */
 import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
-import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
-import { Pace } from "../../platform/async/pace.ts";
-import type { StoredRecord } from "../../storage/record.ts";
+import { toMilliseconds } from "../../platform/time/clock.ts";
 import { filterFault, levelEnd, matches } from "../../topics/filter.ts";
 import { HttpError, type HttpRequest, type HttpResponse } from "../../listeners/http/message.ts";
 import { Listing, visitAll } from "../v1/listing.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
-import { addOlderTopics } from "./older_topics.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
-import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
+import { TreeLoader } from "./tree_loader.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import type { OperationsCore } from "../core.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
@@ -27,13 +24,6 @@ const SHAPE = {
   figures: ["below", "per_minute", "messages", "at"],
   order: ["topic"],
 };
-
-/**
- * Retained and `latest` values are all loaded into the topic tree, batch by batch. From an `append`
- * channel, the newest batch is loaded in any case, and older records as far as limits allow.
- */
-const BATCH = 128;
-const BATCH_BYTES = 256 * 1024;
 
 /** The first request waits this long for stored messages, then returns the topics loaded so far. */
 const TIMEOUT_MS = 50;
@@ -63,9 +53,7 @@ type VisitTopics = (each: (seen: SeenTopic) => void) => Promise<void>;
 export class TopicsRoute {
   readonly #seen: SeenTopics;
   #stored: "unread" | "reading" | "read" | Error = "unread";
-  /** The channels that may have topics which the tree lacks. */
-  #partlyRead: readonly string[] = [];
-  #reading: Promise<unknown> | undefined;
+  readonly #loader: TreeLoader;
 
   /**
    * Starts recording every accepted publish for the topic tree, whose memory limit is `mostBytes`.
@@ -76,6 +64,7 @@ export class TopicsRoute {
     mostBytes?: number,
   ) {
     this.#seen = new SeenTopics(broker.context, mostBytes);
+    this.#loader = new TreeLoader(broker, this.#seen, ingest);
     broker.publisher.observe(this.#seen);
     memory.add({
       name: "topic_tree",
@@ -83,19 +72,14 @@ export class TopicsRoute {
     });
   }
 
-  get isLoading(): boolean {
-    return this.#stored !== "read";
-  }
-
   /** True if the tree may lack some topics. */
   get overflowed(): boolean {
-    return this.#seen.overflowed || this.#partlyRead.length > 0;
+    return this.#seen.overflowed || this.#loader.partlyRead.length > 0;
   }
 
-  /** Resolves when the stored messages are in the tree, or have failed to load. */
-  async load(): Promise<void> {
-    await this.#beginReading();
-    await this.#reading;
+  /** Resolves when the retained messages and the channels' topics are in the tree. */
+  loadMessages(): Promise<void> {
+    return this.#loader.messages();
   }
 
   lists(topic: string): boolean {
@@ -129,7 +113,7 @@ export class TopicsRoute {
   async answer(query: URLSearchParams, reads?: (topic: string) => boolean): Promise<HttpResponse> {
     const { clock } = this.broker.context;
     await this.#beginReading();
-    const loading = this.isLoading;
+    const loading = this.#stored !== "read";
     const listing = new Listing<TopicBranch>(query, SHAPE, clock);
     const { topics, now } = this.#seen;
     const prefix = query.has("below") ? `${query.get("below")}/` : "";
@@ -142,7 +126,7 @@ export class TopicsRoute {
     if (listing.filters) await this.#search(listing, visit, prefix, query.get("filter")!.trim());
     else await this.#level(listing, visit, prefix);
     const wallMs = toMilliseconds(clock.wall());
-    const gaps = { loading, overflowed: this.overflowed, partly_read: this.#partlyRead };
+    const gaps = { loading, overflowed: this.overflowed, partly_read: this.#loader.partlyRead };
     return listing.answer(gaps, ({ own, at, per_minute, ...branch }) => ({
       ...branch,
       per_minute: Math.round(10 * per_minute) / 10,
@@ -157,8 +141,13 @@ export class TopicsRoute {
 
   /** Visits each topic, with the Unix time of its last message in milliseconds. */
   async visitLast(each: (seen: SeenTopic, atMs: number) => void): Promise<void> {
-    const { clock } = this.broker.context;
     await this.#beginReading();
+    await this.visitKnown(each);
+  }
+
+  /** Is like `visitLast`, but loads nothing. */
+  async visitKnown(each: (seen: SeenTopic, atMs: number) => void): Promise<void> {
+    const { clock } = this.broker.context;
     const { topics, now } = this.#seen;
     const wallMs = toMilliseconds(clock.wall());
     await visitAll(topics.values(), clock, (seen) => each(seen, wallMs - 1_000 * (now - seen.at)));
@@ -208,67 +197,10 @@ export class TopicsRoute {
     }
     if (state !== "unread") return;
     this.#stored = "reading";
-    this.#reading = this.#readStored().then(
+    const reading = this.#loader.all().then(
       () => this.#stored = "read",
       (error) => this.#stored = error,
     );
-    await endsWithin(this.#reading, TIMEOUT_MS, this.broker.context.timers);
-  }
-
-  async #readStored(): Promise<void> {
-    const { routes, context: { clock } } = this.broker;
-    await this.#readNewest();
-    const channels = [...routes.placements()].flatMap((each) =>
-      each.deadLetter ? [] : each.channel
-    );
-    this.#partlyRead = await addOlderTopics(channels, this.#seen, clock);
-  }
-
-  async #readNewest(): Promise<void> {
-    const { clock } = this.broker.context;
-    const pace = new Pace(clock);
-    for await (const records of storedMessages(this.broker)) {
-      const now = clock.wall();
-      for (const { message: { topic, payload, timestamp } } of records) {
-        if (!this.#seen.stored(topic, payload, toMilliseconds(ageOf(timestamp, now)) / 1_000)) {
-          return;
-        }
-      }
-      await pace.yieldIfDue();
-    }
-    const store = this.ingest?.()?.store;
-    if (store === undefined) return;
-    const { newestRows } = await import("./table_messages.ts");
-    for await (const { topic, payload, atMs } of newestRows(store)) {
-      const ageSeconds = Math.max(0, toMilliseconds(clock.wall()) - atMs) / 1_000;
-      const known = this.#seen.topics.get(topic);
-      if (known !== undefined && this.#seen.now - known.at <= ageSeconds + 1) continue;
-      if (!this.#seen.stored(topic, payload, ageSeconds)) return;
-    }
-  }
-}
-
-async function* storedMessages(
-  { publisher, routes }: OperationsCore,
-): AsyncIterable<readonly StoredRecord[]> {
-  const channels = [...routes.placements()].filter(({ deadLetter }) => !deadLetter);
-  for (const channel of [undefined, ...channels.map(({ channel }) => channel)]) {
-    const store = channel?.store ?? publisher.destinations.retained;
-    if (store.kind === "latest") {
-      if (store.size() === 0) continue;
-      const scan = store.scan("#", 0, false);
-      for (let values; (values = await scan.next(BATCH)).length > 0;) {
-        yield values.filter(({ message }) =>
-          channel?.kind === "latest" ? channel.holds(message.topic) : !routes.holder(message.topic)
-        );
-      }
-    } else if (store.kind === "append") {
-      for (let end = store.next(), from = Math.max(store.floor(), end - BATCH); from < end;) {
-        const read = await store.readFrom(from, end - from, BATCH_BYTES);
-        if (read.belowFloor || read.records.length === 0) break;
-        yield read.records.filter(({ message }) => message.topic !== ERASED_TOPIC);
-        from += read.records.length;
-      }
-    }
+    await endsWithin(reading, TIMEOUT_MS, this.broker.context.timers);
   }
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { groupTopics } from "../../../src/operations/devices/grouping.ts";
 import { mayBeOfDevice } from "../../../src/operations/devices/levels.ts";
-import { traitsOf } from "../../../src/operations/devices/message.ts";
+import { fieldsOf, traitsOf } from "../../../src/operations/devices/message.ts";
 import { shortNames } from "../../../src/operations/devices/names.ts";
 import { atOnce } from "../../../src/platform/async/steps.ts";
 import { documentOf } from "../../../src/storage/tables/document.ts";
@@ -72,6 +72,31 @@ const SITES: [name: string, messages: Record<string, unknown>, lines: string[]][
     "plant/press": { bar: 1 },
     "plant/oven": { t: 1 },
   }, ["plant", "plant/oven", "plant/press", "sauna"]],
+  ["the lights of ESPHome, the nodes of Homie and a Shelly's probes are no devices", {
+    "porch/status": "offline",
+    "homie/shed/$state": "lost",
+    "hall/online": "false",
+    ...each(3, (i) => ({
+      [`porch/light/${"abc"[i]}x/state`]: { state: "ON" },
+      [`homie/shed/${"abc"[i]}x/$name`]: "node",
+      [`hall/status/temperature:10${i}`]: { tC: 1 },
+    })),
+  }, ["hall", "homie/shed", "porch"]],
+  ["each sensor of rtl_433 is a device", {
+    "rtl_433/pi/availability": "online",
+    "rtl_433/pi/devices/Nexus/1/7/temperature_C": "1",
+    "rtl_433/pi/devices/Nexus/1/7/humidity": "1",
+  }, ["rtl_433/pi", "rtl_433/pi/devices/Nexus/1/7"]],
+  ["a vehicle of VDA 5050 is one device", {
+    "uagv/v2/acme/agv3/connection": { headerId: 1, connectionState: "CONNECTIONBROKEN" },
+    "uagv/v2/acme/agv3/state": { driving: false },
+    "uagv/v2/acme/agv3/visualization": { velocity: {} },
+  }, ["uagv/v2/acme/agv3"]],
+  ["single values behind a bridge are not the bridge's", {
+    "sites/north/status": "online",
+    "sites/north/uptime": "5",
+    "sites/north/readings/freezer": "-18",
+  }, ["sites/north", "sites/north/readings/freezer"]],
   ["a status may have its device after it", {
     "status/pump": "online",
     "status/fan": "offline",
@@ -103,6 +128,13 @@ Deno.test("a plant of 40 machines has 41 lines, whatever they send", () => {
     (i: number) => ({ [`plant/line${i % 4}/m${i >> 2}/rpm`]: "1" }),
     (i: number) => ({ [`plant/${i}/rpm`]: "1" }),
     (i: number) => ({ [`plant/m${i}`]: "1" }),
+    (i: number) => ({ [`plant/${i % 5}/${Math.floor(i / 5)}/rpm`]: "1" }),
+    (i: number) => ({ [`plant/m${i}/own${i}a`]: "1", [`plant/m${i}/own${i}b`]: "1" }),
+    (i: number) => each(12, (tag) => ({ [`plant/m${i}/tag${tag}`]: { value: 1, timestamp: 1 } })),
+    (i: number) => ({
+      [`plant/m${i}/status`]: "online",
+      ...each(12, (tag) => ({ [`plant/m${i}/tag${tag}`]: "1" })),
+    }),
   ];
   for (const form of forms) {
     assert.equal(linesOf({ "plant/status": "online", ...each(40, form) }).length, 41, `${form}`);
@@ -125,10 +157,37 @@ Deno.test("only a status topic says whether its device is there", () => {
   ) assert.equal(traits(topic, payload).form, form, topic);
 });
 
+Deno.test("no payload makes the reading of a message fail", async () => {
+  const key = fc.constantFrom(
+    "state",
+    "status",
+    "payload",
+    "value",
+    "toString",
+    "_invalid",
+    "metrics",
+  );
+  const { document } = fc.letrec((tie) => ({
+    document: fc.dictionary(
+      key,
+      fc.oneof({ maxDepth: 3 }, fc.jsonValue({ maxDepth: 1 }), tie("document")),
+    ),
+  }));
+  await fc.assert(
+    fc.property(document, (sent) => {
+      const parsed = JSON.parse(JSON.stringify({ rule: 1, since: 1, text: 1, ...sent }));
+      assert.ok(traitsOf("a/status", parsed).form);
+      assert.ok(fieldsOf("a/status", parsed).size >= 3);
+    }),
+    { seed: 137, numRuns: 300 },
+  );
+});
+
 Deno.test("commands, announcements and the broker's own topics are no devices", () => {
   const others = `cmnd/pump/POWER zigbee2mqtt/lamp/set zigbee2mqtt/lamp/set/state hall/rpc
     zigbee2mqtt/bridge/devices homeassistant/status s/homeassistant/sensor/a/config $SYS/alerts/a
-    tasmota/discovery/0200AA000510/config spBv1.0/g/NCMD/n spBv1.0/STATE/host W/0200aa000430/a`;
+    tasmota/discovery/0200AA000510/config spBv1.0/g/NCMD/n spBv1.0/STATE/host W/0200aa000430/a
+    uagv/v2/acme/agv3/order`;
   assert.deepEqual(others.split(/\s+/).filter(mayBeOfDevice), []);
   assert.ok(
     ["hall/events/rpc", "zigbee2mqtt/sunset", "spBv1.0/g/DDATA/n/set"].every(mayBeOfDevice),

@@ -126,7 +126,7 @@ Deno.test("with a table, a line has the last rows", async (test) => {
     await server.publish(
       ["cold/attic", { temp: -20 }],
       ["cold/freezer", { temp: -18 }],
-      ["doors/front", { contact: i % 2 === 0 }],
+      ["doors/front", { contact: i % 2 === 1 }],
       ["radio", { id: 7, temp: 20 }],
       ["radio", { id: 8, temp: 21 }],
     );
@@ -138,7 +138,7 @@ Deno.test("with a table, a line has the last rows", async (test) => {
     "radio/8 firing temp=35",
     "attic silent temp=-20°C",
     "radio/7 silent temp=20",
-    "front ok contact=false",
+    "front ok contact=true",
   ];
   const isListed = () =>
     until("the alerts", async () => `${await lines(server)}` === `${expected}`);
@@ -160,7 +160,7 @@ Deno.test("with a table, a line has the last rows", async (test) => {
       const [freezer, radio, attic, , door] = rows.map(({ values }) => values[0].day);
       assert.deepEqual([freezer.length, freezer[0], freezer[20], freezer[23]], [24, null, -18, -8]);
       assert.deepEqual([radio[20], radio[23], attic[20], attic[23]], [21, 35, -20, null]);
-      assert.deepEqual([door.includes(1), door[23]], [true, 0]);
+      assert.deepEqual([door[19], door[23]], [0, 1]);
     },
   );
 
@@ -185,14 +185,85 @@ Deno.test("with a table, a line has the last rows", async (test) => {
   await rule("a device whose route is gone goes on with its messages", async () => {
     server.configure({ ingest: TABLES.ingest.replace("doors/+", "doors/back") });
     await server.restart(MINUTE);
-    await server.publish(["doors/front", { contact: true }]);
-    assert.deepEqual(await lines(server, "id=doors/front"), ["front ok contact=true"]);
+    await server.publish(["doors/front", { contact: false }]);
+    assert.deepEqual(await lines(server, "id=doors/front"), ["front ok contact=false"]);
   });
 
   await rule("a deleted device is gone", async () => {
     await server.answer("data?topic=cold/attic", "DELETE");
     assert.deepEqual(await lines(server, "filter=attic"), []);
   });
+});
+
+Deno.test("old and rare readings count as they do in a table", async (test) => {
+  const rule = rulesOf(test);
+  await using server = await InProcessServer.start({
+    ingest: "routes: [{filter: z/#, table: z, columns: {last_seen: TIMESTAMP, temp: REAL}}]",
+  });
+  const dated = (
+    name: string,
+    temp: number,
+    last_seen = server.now,
+  ): Sent => [`z/${name}`, { temp, last_seen }];
+  const times = (count: number, make: (i: number) => Sent) =>
+    Array.from({ length: count }, (_, i) => make(i));
+  const isListed = async (name: string, line: string) => {
+    assert.deepEqual(await lines(server, `id=z/${name}`), [`${name} ${line}`]);
+    await server.restart();
+    assert.deepEqual(await lines(server, `id=z/${name}`), [`${name} ${line}`]);
+  };
+
+  await rule("a repeated reading with its old time ends no silence", async () => {
+    let last;
+    for (let i = 0; i < 8; i++) {
+      server.time.passAtOnce(5 * MINUTE);
+      await server.publish(last = dated("dead", i));
+    }
+    await loaded(server);
+    server.time.passAtOnce(48 * HOUR);
+    await server.publish(last);
+    await isListed("dead", "silent temp=7");
+  });
+
+  await rule("a backlog does not replace a newer reading", async () => {
+    await server.publish(
+      dated("late", 4),
+      ...times(30, (i) => dated("late", 9, server.now - HOUR + i)),
+    );
+    await isListed("late", "ok temp=4");
+  });
+
+  await rule("a device that has lost its clock goes on", async () => {
+    await server.publish(dated("lost", -18));
+    await loaded(server);
+    await server.publish(dated("lost", 15, Date.UTC(2000, 0)));
+    await isListed("lost", "ok temp=15");
+  });
+
+  await rule("a value stays although later rows lack it", async () => {
+    await server.publish(
+      ["z/sink", { water_leak: true }],
+      ...times(54, (linkquality) => ["z/sink", { linkquality }]),
+    );
+    await isListed("sink", "ok water_leak=true");
+  });
+});
+
+Deno.test("a battery is a level in percent, or a flag", async () => {
+  await using server = await InProcessServer.start();
+  await server.publish(
+    ["agv/state", { batteryState: { batteryCharge: 5 } }],
+    ["lora", { externalPowerSource: true, batteryLevel: 0 }],
+    ["radio", { battery_ok: 0 }],
+    ["N/c0619ab12345/Battery/State", { value: 1 }],
+    ["N/c0619ab12345/Battery/Soc", { value: 85 }],
+  );
+  assert.deepEqual(
+    (await loaded(server)).rows.map((
+      { name, battery, low_battery },
+    ) => [name, battery, low_battery]),
+    [["agv", 5, true], ["radio", null, true], ["c0619ab12345", 85, false], ["lora", null, false]],
+  );
 });
 
 for (const isSaved of [false, true]) {

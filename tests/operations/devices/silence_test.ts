@@ -15,6 +15,7 @@ for (
     ["a door that reports changes", "contact", uneven, (i) => i % 2 === 0, Infinity],
     ["a lamp on a timer", "state", even, (i) => i % 2 ? "ON" : "OFF", Infinity],
     ["a plug that says once that it stopped", "power", even, (i) => i < 39 ? 90 + i : 0, Infinity],
+    ["a blind that has moved once", "position", (i) => i * 1_200, (i) => 20 + i, Infinity],
     ["a dimmer", "brightness", uneven, (i) => 10 + i, Infinity],
     ["a thermostat's setting", "target_temperature", uneven, (i) => 17 + i % 3, Infinity],
   ] as const

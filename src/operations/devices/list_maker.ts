@@ -1,0 +1,131 @@
+/** Makes a caller's list from the topics, tables and alerts that it can fetch elsewhere. */
+import { MESSAGES, scopesAllow } from "../../auth/scopes.ts";
+import { devicesOf } from "../../config/resolve/devices.ts";
+import { descriptionsOf } from "../../config/resolve/values.ts";
+import type { Settings } from "../../config/settings.ts";
+import { Pace } from "../../platform/async/pace.ts";
+import { inSlices } from "../../platform/async/steps.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { toMilliseconds } from "../../platform/time/clock.ts";
+import type { Caller } from "../access.ts";
+import type { Actions } from "../actions.ts";
+import type { Dashboard } from "../dashboard.ts";
+import type { OperationsCall } from "../router.ts";
+import { alertsFor } from "../v1/alerts.ts";
+import { PREVIEW_BYTES } from "../v1/payload.ts";
+import type { BridgeTopics } from "./bridge_topics.ts";
+import type { DeviceLine } from "./line.ts";
+import { linesOf } from "./lines.ts";
+import { mergedSources } from "./merging.ts";
+import { StoredSources } from "./stored_sources.ts";
+import { type TimedTopic, TreeSources } from "./tree_sources.ts";
+
+/** A request waits this long for what is stored, and then answers with `loading`. */
+const LONGEST_WAIT_MS = 5_000;
+
+/** The recent rows of more devices are read after the answer, so that a large site's comes soon. */
+const MOST_AWAITED = 200;
+
+/** A list that took longer than `fromMs` to make is kept for a multiple of its time. */
+const KEPT = { fromMs: 50, factor: 5 };
+
+/** The estimated memory of a stored device, and of each of its values. */
+const BYTES = { device: 600, value: 150 };
+
+export interface MadeList {
+  readonly lines: readonly DeviceLine[];
+  readonly gaps: { loading: boolean; overflowed: boolean; unreadable?: Record<string, string> };
+}
+
+export class ListMaker {
+  readonly #stored: StoredSources;
+  readonly #tree: TreeSources;
+  /** By their callers. */
+  readonly #kept = new Map<string, { list: MadeList; settings: Settings; until: number }>();
+
+  constructor(
+    private readonly dashboard: Dashboard,
+    private readonly gate: Actions,
+    private readonly bridges: BridgeTopics,
+  ) {
+    const { clock } = dashboard.deps.broker.context;
+    this.#stored = new StoredSources(clock);
+    this.#tree = new TreeSources(clock);
+  }
+
+  get bytes(): number {
+    return this.#stored.tables.values().flatMap(({ devices }) => devices.values())
+      .reduce((sum, { size }) => sum + BYTES.device + size * BYTES.value, 0);
+  }
+
+  /** Reads in the background what the last list has not waited for. */
+  readOn(): void {
+    void this.#stored.readRecent();
+  }
+
+  async list({ request, caller }: OperationsCall, settings: Settings): Promise<MadeList> {
+    const { deps, topics } = this.dashboard;
+    const { clock } = deps.broker.context;
+    const seesTopics = topics !== undefined && this.gate.lookAtTopics(request, caller);
+    const key = JSON.stringify([seesTopics, caller]);
+    const kept = this.#kept.get(key);
+    if (kept?.settings === settings && clock.monotonic() < kept.until) return kept.list;
+    this.#stored.configure(deps.ingest?.(), settings);
+    const tables = this.#stored.tables.filter(({ layout }) =>
+      scopesAllow(caller?.scopes, `/v1/operations/ingest/${layout.table}`)
+    );
+    const gaps = await this.#read(seesTopics, tables);
+    const began = clock.monotonic();
+    const messages = seesTopics ? await this.#messages(caller) : [];
+    const lines = await inSlices(linesOf({
+      sources: await mergedSources(tables, messages, deps.broker.routes, new Pace(clock)),
+      alerts: alertsFor(deps.alerts?.(), caller).filter(({ table, topic }) => table && topic),
+      entries: devicesOf(settings),
+      listsUnheard: scopesAllow(caller?.scopes, "/v1/operations/config"),
+      descriptions: descriptionsOf(settings),
+      ofBridges: this.bridges.of(deps.broker),
+      nowMs: toMilliseconds(clock.wall()),
+    }));
+    const list = { lines, gaps };
+    const tookMs = clock.monotonic() - began;
+    if (tookMs > KEPT.fromMs) {
+      this.#kept.set(key, { list, settings, until: clock.monotonic() + KEPT.factor * tookMs });
+    }
+    return list;
+  }
+
+  /** Brings the tree and the tables up to date. Returns what is still missing. */
+  async #read(seesTopics: boolean, tables: StoredSources["tables"]): Promise<MadeList["gaps"]> {
+    const { deps, topics } = this.dashboard;
+    const stored = this.#stored;
+    const unreadable: Record<string, string> = {};
+    const readRows = async () => {
+      await stored.scan();
+      if (stored.unread <= MOST_AWAITED) await stored.readRecent();
+    };
+    const reading = Promise.all([
+      seesTopics &&
+      topics!.loadMessages().catch((error) => unreadable[""] = errorText(error)),
+      tables.length > 0 && readRows(),
+    ]);
+    const isRead = await endsWithin(reading, LONGEST_WAIT_MS, deps.broker.context.timers);
+    for (const { layout: { table } } of tables) {
+      if (stored.failures.has(table)) unreadable[table] = stored.failures.get(table)!;
+    }
+    return {
+      loading: !isRead || tables.some((table) => stored.isLoading(table)),
+      overflowed: seesTopics && topics!.overflowed || tables.some((table) => table.overflowed),
+      unreadable: Object.keys(unreadable).length > 0 ? unreadable : undefined,
+    };
+  }
+
+  async #messages(caller: Caller | undefined) {
+    const topics: TimedTopic[] = [];
+    await this.dashboard.topics!.visitKnown((seen, atMs) => {
+      if (caller?.reads?.(seen.topic) !== false) topics.push([seen, atMs]);
+    });
+    const isWhole = this.gate.showsTopics(caller, MESSAGES);
+    return this.#tree.of(topics, isWhole ? Infinity : PREVIEW_BYTES);
+  }
+}
