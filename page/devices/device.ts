@@ -1,5 +1,5 @@
 // The view of one device: its alerts, plots, values and topics.
-import { BARE_FIELD } from "../../src/topics/descriptions.ts";
+import { BARE_FIELD, namingFields } from "../../src/topics/descriptions.ts";
 import { type Content, h } from "../dom.ts";
 import { notes } from "../open_table.ts";
 import { rangeControls } from "../plot/controls.ts";
@@ -18,9 +18,11 @@ const MOST_PLOTS = 6;
 
 /** Returns undefined if the operator may not plot the value. */
 function plotOf({ table, column, by = {}, topic, field }: DeviceValue): Plot | undefined {
-  const [name, cell] = Object.entries(by)[0] ?? [];
+  // A plot selects by one column.
+  const [name] = namingFields(Object.keys(by).filter((name) => by[name] !== null), []);
+  const device = name !== undefined && { by: name, is: `${by[name]}` };
   const source: PlotSource | false = table !== undefined && column !== undefined
-    ? mayOpenTables() && { table, topic, field: column, by: name, is: cell?.toString() }
+    ? mayOpenTables() && { table, topic, field: column, ...device }
     : state.me.messages && { topic, field: field || BARE_FIELD, source: "live" };
   return source ? { ...rangeIn(place().query), sources: [source] } : undefined;
 }

@@ -145,7 +145,7 @@ export function deviceList({ body, error }: Feed<DevicePage>): Content {
     ),
     body?.loading && body.matched > 0 && h("p.about", null, "Saved devices are still being read."),
     body?.overflowed &&
-      h("p.about", null, "The list of topics is full, so devices may be missing."),
+      h("p.about", null, "There are too many topics or rows to read, so devices may be missing."),
     Object.entries(body?.unreadable ?? {}).map(([table, why]) =>
       h(
         "p.about.warn",

@@ -13,6 +13,7 @@ import { parsedJson } from "../../storage/tables/document.ts";
 import { plainField, TAG_NAMES } from "../../topics/descriptions.ts";
 import { SHORTEST_SILENCE_MS } from "../topics/measurements.ts";
 import { ENOUGH_READINGS } from "../topics/state_runs.ts";
+import { BackwardPass, SLICE } from "./backward_pass.ts";
 import { mayBeOfDevice } from "./levels.ts";
 import { type RowLayout, StoredDevice } from "./stored_device.ts";
 
@@ -88,7 +89,8 @@ export class TableDevices {
   overflowed = false;
   readonly #reader: Pick<IngestStore, "scan" | "query">;
   #scannedAtMs = 0;
-  #wholeScanAt = 0;
+  #pass: BackwardPass | undefined;
+  #passAt = 0;
 
   constructor(
     private readonly store: IngestStore,
@@ -100,22 +102,43 @@ export class TableDevices {
     this.#reader = hasKeys ? new KeyReader(store, place, layout.by) : store;
   }
 
-  /** Reads each device's last row. */
+  /** Reads the last rows of the devices that have reported of late, and goes on with the others. */
   async scan(): Promise<void> {
-    const { clock, devices, layout } = this;
+    const { clock, devices } = this;
     const began = clock.monotonic();
     const nowMs = toMilliseconds(clock.wall());
-    const isWhole = began >= this.#wholeScanAt;
-    const last = await this.#lastRows(
-      isWhole ? undefined : Math.min(nowMs, this.#scannedAtMs) - COMMIT_SLACK_MS,
-    );
-    if (isWhole) {
-      const tookMs = clock.monotonic() - began;
-      this.#wholeScanAt = tookMs < WHOLE_SCAN.isQuickBelowMs
-        ? 0
-        : began + WHOLE_SCAN.restFactor * tookMs;
-      for (const key of devices.keys()) if (!last.has(key)) devices.delete(key);
+    const isDue = this.#pass === undefined && began >= this.#passAt;
+    const pass = this.#pass ??= isDue
+      ? new BackwardPass(nowMs, this.layout.by.length > 0)
+      : undefined;
+    if (!isDue) {
+      const from = Math.min(nowMs, this.#scannedAtMs) - COMMIT_SLACK_MS;
+      await this.#take(await this.#lastRows({ from }), pass?.keys);
     }
+    while (pass?.range && !pass.isGivenUp) {
+      const sliceBegan = clock.monotonic();
+      const last = await this.#lastRows(pass.range);
+      pass.advance(clock.monotonic() - sliceBegan);
+      for (const key of last.keys()) if (pass.keys.has(key)) last.delete(key);
+      await this.#take(last, pass.keys);
+      if (clock.monotonic() - began > SLICE.aimMs) break;
+    }
+    if (pass && (pass.range === undefined || pass.isGivenUp)) {
+      for (const key of devices.keys()) if (!pass.keys.has(key)) devices.delete(key);
+      const { isQuickBelowMs, restFactor } = WHOLE_SCAN;
+      this.#passAt = pass.tookMs < isQuickBelowMs ? 0 : began + restFactor * pass.tookMs;
+      this.overflowed ||= pass.isGivenUp;
+      this.#pass = undefined;
+      this.isScanned = true;
+    }
+    this.#split();
+    this.#scannedAtMs = nowMs;
+  }
+
+  /** Reads the documents of those rows that are new, and adds their devices to `met`. */
+  async #take(last: ReadonlyMap<string, LastRow>, met?: Set<string>): Promise<void> {
+    const { clock, devices, layout } = this;
+    for (const key of last.keys()) met?.add(key);
     const changed = [...last].filter(([key, { id }]) => devices.get(key)?.id !== id);
     const pace = new Pace(clock);
     for (let from = 0; from < changed.length; from += IDS_AT_ONCE) {
@@ -125,31 +148,39 @@ export class TableDevices {
       for await (const rows of this.store.scan({ ...scan, among })) {
         for (const [id, receivedAt, doc] of rows) {
           const [key, { topic, cells }] = wanted.get(id)!;
-          if (!devices.has(key) && (this.overflowed = devices.size >= MOST_DEVICES)) continue;
+          const isFull = !devices.has(key) && devices.size >= MOST_DEVICES;
+          this.overflowed ||= isFull;
+          if (isFull) continue;
           devices.getOrInsertComputed(key, () => new StoredDevice(layout, topic, cells))
             .add({ id, receivedAt, doc: `${doc}` });
           await pace.yieldIfDue();
         }
       }
     }
-    this.#split();
-    this.#scannedAtMs = nowMs;
-    this.isScanned = true;
   }
 
-  async #lastRows(from: number | undefined): Promise<Map<string, LastRow>> {
+  async #lastRows(range: BackwardPass["range"]): Promise<Map<string, LastRow>> {
     const { table, by } = this.layout;
     const columns = ["_topic", ...by.map(({ name }) => name)];
-    const scan = { ...EVERY_ROW, table, time: "_received_at", from, columns, newestBy: columns };
+    const scan = {
+      ...EVERY_ROW,
+      table,
+      time: "_received_at",
+      ...range,
+      columns,
+      newestBy: columns,
+    };
     const last = new Map<string, LastRow>();
     const pace = new Pace(this.clock);
     for await (const rows of this.#reader.scan(scan)) {
       for (const [id, receivedAt, topic, ...cells] of rows) {
         const key = [topic, ...cells].join("#");
         const known = last.get(key);
+        const isFull = !known && last.size >= MOST_DEVICES;
+        this.overflowed ||= isFull;
         const isLater = known
           ? (receivedAt - known.receivedAt || id - known.id) > 0
-          : mayBeOfDevice(`${topic}`) && !(this.overflowed ||= last.size >= MOST_DEVICES);
+          : !isFull && mayBeOfDevice(`${topic}`);
         if (isLater) last.set(key, { id, receivedAt, topic: `${topic}`, cells });
       }
       await pace.yieldIfDue();

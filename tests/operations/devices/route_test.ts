@@ -249,6 +249,14 @@ Deno.test("old and rare readings count as they do in a table", async (test) => {
   });
 });
 
+Deno.test("a device that shares its topic is listed however long ago it was heard", async () => {
+  await using server = await InProcessServer.start(TABLES);
+  await server.publish(["radio", { id: 1, temp: 5 }]);
+  await server.restart(20 * 24 * HOUR);
+  await server.publish(["radio", { id: 2, temp: 6 }]);
+  assert.deepEqual(await lines(server), ["radio/1 silent temp=5", "radio/2 ok temp=6"]);
+});
+
 Deno.test("a battery is a level in percent, or a flag", async () => {
   await using server = await InProcessServer.start();
   await server.publish(
