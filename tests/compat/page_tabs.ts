@@ -68,7 +68,7 @@ export const WIDTH_OF_CHARTS: Exception = {
 
 const OFFLINE = `await browser.until("[data-series=connected] .reading", "1 offline");`;
 
-export const CHART_OF_CLIENTS: Exception = {
+const CHART_OF_CLIENTS: Exception = {
   ...WIDTH_OF_CHARTS,
   file: "interop/page_folded_alerts_test.ts",
   replace: [[OFFLINE, [clickOnTab("broker"), OFFLINE, clickOnTab("overview")].join("\n")]],
@@ -95,8 +95,18 @@ export const CARD_BELOW_A_PATH: Exception = {
   ].map(afterOpeningTopics),
 };
 
-export const CARD_OF_A_METER: Exception = {
+const CARD_OF_A_METER: Exception = {
   ...CARDS_UNDER_TOPICS,
   file: "interop/page_single_values_test.ts",
   replace: [afterOpeningTopics(`await browser.until("main", "power 19.0029");`)],
 };
+
+/** What the releases since 1c7a1f63 need beside `LATER_EXCEPTIONS`. */
+export const MOVED_VIEWS = [
+  ROW_OF_TABS,
+  CHARTS_BESIDE_PINS,
+  CARD_BELOW_A_PATH,
+  CARD_OF_A_METER,
+  WIDTH_OF_CHARTS,
+  CHART_OF_CLIENTS,
+];

@@ -9,14 +9,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import {
-  CARD_BELOW_A_PATH,
-  CARD_OF_A_METER,
-  CHART_OF_CLIENTS,
-  CHARTS_BESIDE_PINS,
-  ROW_OF_TABS,
-  WIDTH_OF_CHARTS,
-} from "./page_tabs.ts";
+import { MOVED_VIEWS } from "./page_tabs.ts";
 import {
   FOLDED_YAML,
   FOLDED_YAML_OF_SENSORS,
@@ -45,12 +38,7 @@ export const RELEASE_1C7A1F63: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
-    ROW_OF_TABS,
-    CHARTS_BESIDE_PINS,
-    CARD_BELOW_A_PATH,
-    CARD_OF_A_METER,
-    WIDTH_OF_CHARTS,
-    CHART_OF_CLIENTS,
+    ...MOVED_VIEWS,
     FOLDED_YAML,
     FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),

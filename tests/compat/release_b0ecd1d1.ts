@@ -10,14 +10,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import {
-  CARD_BELOW_A_PATH,
-  CARD_OF_A_METER,
-  CHART_OF_CLIENTS,
-  CHARTS_BESIDE_PINS,
-  ROW_OF_TABS,
-  WIDTH_OF_CHARTS,
-} from "./page_tabs.ts";
+import { MOVED_VIEWS } from "./page_tabs.ts";
 import {
   NAME_OF_A_PIN,
   PICKED_STATES,
@@ -47,12 +40,7 @@ export const RELEASE_B0ECD1D1: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
-    ROW_OF_TABS,
-    CHARTS_BESIDE_PINS,
-    CARD_BELOW_A_PATH,
-    CARD_OF_A_METER,
-    WIDTH_OF_CHARTS,
-    CHART_OF_CLIENTS,
+    ...MOVED_VIEWS,
     ...LATER_EXCEPTIONS.filter((exception) => !INCLUDED.includes(exception)),
     KILLED_CONVERSION_WITHOUT_LINE,
     ...PICKED_STATES,
