@@ -43,6 +43,8 @@ export interface RowLayout {
   /** True if its rows are not the messages as they came. */
   readonly isDecoded: boolean;
   readonly isSparkplug: boolean;
+  /** How long a row may wait for its commit. */
+  readonly waitMs: number;
 }
 
 export type RowOfDevice = Pick<IngestedRow, "id" | "receivedAt" | "doc">;

@@ -51,10 +51,9 @@ export class StoredSources {
 
   async #scan(): Promise<void> {
     const began = this.clock.monotonic();
-    const ingest = this.#ingest;
-    for (const [place, table] of this.tables.entries()) {
+    // Rows that wait for `qos0_commit_interval` go on waiting, or an open page would wear an SD card.
+    for (const table of this.tables) {
       await this.#noting(table, async () => {
-        await ingest!.waiting.commit(place);
         await table.scan();
         this.failures.delete(table.layout.table);
       });

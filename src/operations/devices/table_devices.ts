@@ -73,6 +73,7 @@ export function layoutOf(table: IngestTable, settings: Settings): RowLayout {
     isDecoded: hasTags || formats.some((format) => format !== "json"),
     filters: routes.flatMap((route) => route.text("filter") ?? []),
     isSparkplug,
+    waitMs: Math.max(0, ...routes.map((route) => route.number("qos0_commit_interval") ?? 0)),
   };
 }
 
@@ -112,7 +113,7 @@ export class TableDevices {
       ? new BackwardPass(nowMs, this.layout.by.length > 0)
       : undefined;
     if (!isDue) {
-      const from = Math.min(nowMs, this.#scannedAtMs) - COMMIT_SLACK_MS;
+      const from = Math.min(nowMs, this.#scannedAtMs) - COMMIT_SLACK_MS - this.layout.waitMs;
       await this.#take(await this.#lastRows({ from }), pass?.keys);
     }
     while (pass?.range && !pass.isGivenUp) {

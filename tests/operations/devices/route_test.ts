@@ -4,6 +4,7 @@ import { cheapHash } from "../../auth/cheap_hash.ts";
 import { fields, sparkplug } from "../../ingest/sparkplug.ts";
 import { HOUR, InProcessServer, MINUTE, rulesOf, SECOND, type Sent } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
+import { WireClient } from "../../support/wire.ts";
 
 const loaded = (server: InProcessServer, query = "") =>
   until("the devices", async () => {
@@ -255,6 +256,21 @@ Deno.test("a device that shares its topic is listed however long ago it was hear
   await server.restart(20 * 24 * HOUR);
   await server.publish(["radio", { id: 2, temp: 6 }]);
   assert.deepEqual(await lines(server), ["radio/1 silent temp=5", "radio/2 ok temp=6"]);
+});
+
+Deno.test("the list does not end the wait that spares an SD card", async () => {
+  await using server = await InProcessServer.start({
+    ingest: "routes: [{filter: cold/+, table: cold, columns: {temp: REAL}, " +
+      "qos0_commit_interval: 1m}]",
+  });
+  await server.publish(["cold/a", { temp: 1 }]);
+  await server.time.pass(10 * SECOND);
+  using client = await WireClient.connected(server.port);
+  await client.publish({ topic: "cold/a", payload: '{"temp":2}', qos: 0 });
+  await until("the message", async () => /temp=2$/.test((await lines(server, "day=true"))[0]));
+  assert.equal(server.sql("SELECT * FROM cold").length, 1);
+  await server.time.pass(MINUTE);
+  await until("the row", () => server.sql("SELECT * FROM cold").length === 2);
 });
 
 Deno.test("a battery is a level in percent, or a flag", async () => {
