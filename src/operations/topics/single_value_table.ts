@@ -119,9 +119,12 @@ export class SingleValueTable {
 
   /** Returns true if a removed table with a row of `topic` is the one to bring back. */
   isFormer(table: string, topic: string): boolean {
-    if (table.startsWith(STATUS_TABLE) && isStatusTopic(topic)) return this.#spansTrees;
+    const [first] = topic.split("/");
+    const isOfStatus = table.startsWith(STATUS_TABLE) && isStatusTopic(topic) &&
+      !tableName([first], []).startsWith(STATUS_TABLE);
+    if (isOfStatus) return this.#spansTrees;
     // The name does not tell the level, because different levels can give the same one.
-    return !this.#spansTrees && topic.split("/")[0] === this.#firstLevel;
+    return !this.#spansTrees && first === this.#firstLevel;
   }
 
   /** Counts a topic that it `covers`. A route stores messages of every form, so all count. */

@@ -118,4 +118,18 @@ Deno.test("the status topics of all devices", async (context) => {
       undefined,
     ]);
   });
+
+  await step("leave a removed table of the same name to the topics below that name", async () => {
+    const own = [["device-status/pump/online", "true"], ["device-status/pump/rssi", "-4"]] as const;
+    const filter = "device-status/#";
+    await site.publish(...own);
+    const { table } = (await page.suggest(own[1][0], { filter })).route;
+    await page.save(own[1][0], { filter });
+    await site.publish(...own);
+    await page.remove({ table, filter });
+    await site.restart();
+    await site.publish(...own);
+    const { route, comes_back } = await page.suggest(own[1][0], { filter });
+    assert.deepEqual([route.table, comes_back], [table, true]);
+  });
 });
