@@ -166,7 +166,7 @@ tests:
           - exp_labels: { severity: warning, channel: welds }
             exp_annotations:
               summary: "queue welds has 3 dead letters"
-              description: "They count until they are offered again or purged under Queues on the page, or retention removes them."
+              description: "They count until they are offered again or purged under Broker > Queues on the page, or retention removes them."
       - eval_time: 65m
         alertname: SaguinDeadLetters
 
