@@ -24,6 +24,7 @@ interface Refusal {
   readonly client_id: string;
   readonly user: string;
   readonly what: string;
+  readonly topic: string;
   readonly detail: string;
   readonly last_seen: string;
   readonly count: number;
@@ -62,7 +63,8 @@ function refusals(): Happening[] {
     at: Date.parse(row.last_seen),
     tone: "warn",
     title: `Refused a ${row.what} of ${row.client_id || row.user || "a client"}`,
-    detail: row.detail + (row.count > 1 ? ` · ${some(row.count, "time")}` : ""),
+    detail: [row.topic, row.detail, row.count > 1 && some(row.count, "time")]
+      .filter(Boolean).join(" · "),
     href: "#refused",
   }));
 }
@@ -78,7 +80,7 @@ function eventLine({ at, tone, title, detail, href }: Happening): Content {
   const isRecent = state.me.now_ms - at < 6 * DAY_MS;
   return h(
     "li",
-    { key: title },
+    null,
     h(
       "a",
       { href },

@@ -27,7 +27,7 @@ function ownAlerts(): readonly Alert[] {
 }
 
 /** A problem has no line if many are like it, if it is in doubt, or if it has ended during a mute. */
-function rulesOfOverview(): FiringRule[] {
+export function rulesOfOverview(): FiringRule[] {
   const { problems = [], alerts_by_rule: rules = [] } = statusFeed().body ?? {};
   const shown = new Set(problems.flatMap((problem) => problem.alert_topics ?? []));
   return [

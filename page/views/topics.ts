@@ -1,8 +1,5 @@
-import {
-  isLabel,
-  measuredFirst,
-  soundsLikeState,
-} from "../../src/operations/topics/measurements.ts";
+import { Rank, rankOf } from "../../src/operations/devices/ranking.ts";
+import { isLabel, measuredFirst } from "../../src/operations/topics/measurements.ts";
 import { beforeNul } from "../../src/operations/topics/values.ts";
 import { closedNote, closedView, MESSAGES, PAYLOADS } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
@@ -123,25 +120,33 @@ function rowsBelow(topic: string, depth: number): Content {
   ];
 }
 
-/** Returns what a JSON object measures or says of its state, because its start rarely has that. */
+/** Returns the measured values of a JSON object and its main state, because its start rarely has them. */
 function gistOf(row: TopicRow): string {
-  const numbers: [name: string, text: string][] = [];
+  const numbers: [name: string, value: number][] = [];
   let doc: unknown;
   try {
     doc = JSON.parse(beforeNul(payloadText(row)), (name, value) => {
-      if (typeof value === "number") numbers.push([name, inHeadline(value)]);
+      if (typeof value === "number" && /^\D/.test(name) && !isLabel(name)) {
+        numbers.push([name, value]);
+      }
       return value;
     });
   } catch {
     return payloadText(row);
   }
+  if (numbers.length === 0) return payloadText(row);
+  const measured = numbers.sort(([a], [b]) => measuredFirst(a, b)).slice(0, 2)
+    .map(([name, value]) => `${name} ${inHeadline(value)}`);
   // A state further down, such as that of an update, is seldom the device's own.
-  const states = Object.entries(doc ?? {}).filter(([name, value]) =>
-    typeof value === "boolean" || typeof value === "string" && value !== "" && soundsLikeState(name)
+  const states = Object.entries(doc!).flatMap(([field, value]) =>
+    typeof value === "boolean" || typeof value === "string" && value !== ""
+      ? { text: `${field} ${value}`, rank: rankOf(field, { field, value, atMs: 0 }) }
+      : []
   );
-  return [...numbers, ...states].filter(([name]) => /^\D/.test(name) && !isLabel(name))
-    .sort(([a], [b]) => measuredFirst(a, b)).slice(0, 2)
-    .map(([name, value]) => `${name} ${value}`).join(" · ") || payloadText(row);
+  const stateOf = (wanted: number) => states.find(({ rank }) => rank === wanted)?.text;
+  const detected = stateOf(Rank.Detected);
+  return (detected ? [detected, ...measured] : measured.concat(stateOf(Rank.State) ?? []))
+    .join(" · ");
 }
 
 /** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */

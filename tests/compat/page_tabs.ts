@@ -23,12 +23,13 @@ export const VIEWS_IN_TABS: Exception = {
 export const CHARTS_VIEW: Exception = {
   file: "interop/page_test.ts",
   reason,
-  detail: "The broker's charts have a view of their own, and a link is known by its address.",
+  detail: "The broker's charts have a view of their own, and the overview's tab is named Home.",
   replace: [
     [`overview: "Disk left",`, `overview: "Needs attention", broker: "Disk left",`],
     [
       `"nav [aria-current]", name.slice(1, 6)`,
-      '`nav [aria-current][href=\'#${name.split("?")[0]}\']`, "."',
+      "`nav [aria-current][href='#${name.split(\"?\")[0]}']`, " +
+      'name === "overview" ? "Home" : name.slice(1, 6)',
     ],
     [`view("overview");\n      await browser.hover`, `view("broker");\n      await browser.hover`],
     [

@@ -157,6 +157,15 @@ Deno.test("the overview of a house with 60 devices", async (t) => {
     assert.equal((await browser.evaluate<string[]>(inSight(NAMES))).length, 8);
     await browser.screenshot(`${SHOTS}overview-with-problem-390.png`, PHONE.height);
   });
+
+  await t.step("an alert that no line names stands on top", async () => {
+    await browser.click(line("freezer"));
+    await browser.click("#hide-device");
+    await browser.click("#confirm");
+    await browser.until(".trail", "hidden");
+    await open("", PHONE);
+    await browser.until("main", "alerts are firing.*51 more devices");
+  });
 });
 
 Deno.test("the overview of a site that saves nothing", async (t) => {

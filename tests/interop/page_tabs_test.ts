@@ -87,6 +87,9 @@ Deno.test("five tabs lead to every view", async (t) => {
       await browser.go(url + address);
       await shows(address);
     }
+    await browser.go(`${url}#overview?hours=6`);
+    await browser.until("main", "Needs attention[^]*Publishes per second");
+    await browser.until(".ranges [aria-pressed=true]", "^6 h$");
   });
 
   await t.step("the keyboard goes from a tab to its views", async () => {
@@ -102,9 +105,15 @@ Deno.test("five tabs lead to every view", async (t) => {
 
   await t.step("a card names a leak before a battery, and opens on its plot", async () => {
     await site.time.pass(SECOND);
-    await site.publish(["zigbee/sink", { battery: 95, linkquality: 80, water_leak: true }]);
+    await site.publish(
+      ["zigbee/sink", { battery: 95, linkquality: 80, water_leak: true }],
+      ["zigbee/plug", { child_lock: false, current: 1.2, energy: 14.5, state: "ON" }],
+      ["zigbee/log", { status: "failed", retry: false }],
+    );
     await browser.go(`${url}#topics`);
-    await browser.until(".recent code", "^water_leak true · battery 95$");
+    await browser.until(".recent code", "^water_leak true · battery 95 · linkquality 80$");
+    await browser.until(".recent code", "^current 1.2 · energy 14.5 · state ON$");
+    await browser.until(".recent code", '^{"status":"failed","retry":false}$');
     await browser.click(".recent a[title='zigbee/sink']");
     await browser.until("#plot ~ #message", "linkquality");
   });

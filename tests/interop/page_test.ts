@@ -112,7 +112,8 @@ Deno.test("the page in a browser", async (t) => {
         await browser.open({ url, ...ADA, width, height: 844 });
         for (const [name, text] of Object.entries(views)) {
           await browser.evaluate(`location.hash = "${name}"`);
-          await browser.until(`nav [aria-current][href='#${name.split("?")[0]}']`, ".");
+          const label = name === "overview" ? "Home" : name.slice(1, 6);
+          await browser.until(`nav [aria-current][href='#${name.split("?")[0]}']`, label);
           if (name === "topics") {
             for (const topic of ["plant", "plant/press"]) {
               await browser.click(
