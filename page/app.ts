@@ -1,6 +1,7 @@
 // Draws the page's header and the current view, and starts the refresh loop.
 /// <reference lib="dom" />
 /// <reference lib="dom.iterable" />
+import { arrive, arriveIfDrawn } from "./arrival.ts";
 import { dropRemovedCharts } from "./chart.ts";
 import { deviceView } from "./devices/device.ts";
 import { closeDialog } from "./dialogs.ts";
@@ -120,13 +121,14 @@ function draw(): void {
       me && `The data below is from ${clockTime(heardAt!)}. `,
       "The page keeps trying.",
     ),
-    h("main", { key: view, class: gone && "stale" }, me && VIEWS.get(view)!()),
+    h("main", { key: view, tabindex: -1, class: gone && "stale" }, me && VIEWS.get(view)!()),
     h("dialog", { "aria-labelledby": "dialog-title", oncancel: closeDialog }, asking?.()),
     h("div", { id: "notice", role: "status" }, state.notice),
   ]);
   const dialog = document.querySelector("dialog")!;
   if (asking && !dialog.open) dialog.showModal();
   if (!asking && dialog.open) dialog.close();
+  arriveIfDrawn();
   dropRemovedCharts();
   dropUndrawn();
   readWhatIsDue();
@@ -135,7 +137,7 @@ function draw(): void {
 addEventListener("hashchange", () => {
   takeToken();
   change({ dialog: undefined, pointedAt: undefined });
-  scrollTo(0, 0);
+  arrive();
 });
 phone.addEventListener("change", draw);
 setInterval(readWhatIsDue, 250);

@@ -238,6 +238,8 @@ interface EditForm extends Submission {
   readonly fields: Content;
   /** Says what Save will do. It stays in view with the buttons while the fields scroll. */
   readonly summary?: Content;
+  /** Stands on the button in place of Save. */
+  readonly label?: string;
   /** True while Save waits for a choice. */
   readonly isIncomplete?: boolean;
   /** A button that stands beside Save. */
@@ -251,9 +253,9 @@ interface EditForm extends Submission {
  */
 export function showEditForm(title: string, form: () => EditForm, saving = new Saving()): void {
   const dialog = (): Content => {
-    const { edit, done, fields, summary, isIncomplete, beside, below } = form();
+    const { edit, done, fields, summary, isIncomplete, beside, below, label: own } = form();
     const removal = REMOVALS[edit.change];
-    const label = removal ?? (edit.change === "put-back" ? "Put back" : "Save");
+    const label = own ?? removal ?? (edit.change === "put-back" ? "Put back" : "Save");
     const onsubmit = async (event: Event) => {
       event.preventDefault();
       await saving.send({

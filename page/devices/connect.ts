@@ -57,6 +57,8 @@ function trial(listeners: readonly ClientListener[]): Content {
       [". It needs the package ", code("mosquitto-clients")],
       easiest.tls && [", and the authority of the broker's certificate in ", code("ca.pem")],
       ".",
+      easiest.needs.includes("login") &&
+        " It asks for the login of a device, not that of this page.",
     ),
     snippet(publishCommand(easiest)),
   ];

@@ -14,7 +14,7 @@ export function dayPlot({ name, value, label, day = [] }: DeviceValue): Content 
     const x = (MARGIN + i * (WIDTH - 2 * MARGIN) / (day.length - 1)).toFixed(1);
     const y = (HEIGHT - MARGIN - (HEIGHT - 2 * MARGIN) * (spread ? (each - low) / spread : 0.5))
       .toFixed(1);
-    if (points[n - 1]?.i !== i - 1) return `M${x} ${y}h0`;
+    if (points[n - 1]?.i !== i - 1) return `M${x} ${y}h-2h2`;
     return isState ? `H${x}V${y}` : `L${x} ${y}`;
   });
   return h(

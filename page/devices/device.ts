@@ -1,5 +1,7 @@
 // The view of one device: its alerts, plots, values and topics.
+import { isSideline } from "../../src/operations/topics/measurements.ts";
 import { BARE_FIELD, namingFields } from "../../src/topics/descriptions.ts";
+import { arriveAt } from "../arrival.ts";
 import { type Content, h } from "../dom.ts";
 import { notes } from "../open_table.ts";
 import { rangeControls } from "../plot/controls.ts";
@@ -30,8 +32,9 @@ function plotOf({ table, column, by = {}, topic, field }: DeviceValue): Plot | u
 /** The topic's view has the offer, where the user chooses which topics the table takes. */
 function saveLink({ name, table, topic, field }: DeviceValue): Content {
   const href = withQuery("#topics", { topic, field: field || undefined });
+  const onclick = () => arriveAt("#keep-history:has(button)");
   return table === undefined && state.me.messages &&
-    h("a", { href, "aria-label": `Save the history of ${name}` }, "Save…");
+    h("a", { href, onclick, "aria-label": `Save the history of ${name}` }, "Save…");
 }
 
 function valuePlot(value: DeviceValue, plot: Plot): Content {
@@ -52,7 +55,7 @@ function valuePlot(value: DeviceValue, plot: Plot): Content {
 }
 
 function plots({ values }: Device): Content {
-  const shown = values.filter(({ main, table }) => main || table !== undefined)
+  const shown = values.filter(({ main, table, field }) => main || table && !isSideline(field))
     .flatMap((value) => {
       const plot = plotOf(value);
       return plot ? { value, plot } : [];
@@ -107,6 +110,7 @@ function heading(name: string, device?: Device): Content {
       h(
         "p.quiet",
         { id: "device-summary" },
+        device.dead === "offline" && h("span", null, "Went offline ", ago(device.dead_since)),
         device.last_heard && h("span", null, "Last heard ", ago(device.last_heard)),
         batteryGauge(device),
       ),

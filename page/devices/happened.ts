@@ -1,4 +1,4 @@
-// The overview's short list of what happened: alerts that have ended, refusals and the broker's start.
+// The overview's short list of what happened: deaths, ended alerts, refusals and the broker's start.
 import { type Content, h } from "../dom.ts";
 import { clockTime, duration, exact, fullTime, some } from "../figures.ts";
 import { DAY_MS } from "../plot/plot.ts";
@@ -6,11 +6,13 @@ import { statusFeed } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
 import { ruleNameOf } from "../views/alert_buttons.ts";
 import { type EndedAlert, endedAlertLink } from "../views/alert_history.ts";
+import { deviceAddress, type DevicePage } from "./route.ts";
 
 const MOST_EVENTS = 7;
 /** A client that is refused again and again must not push out the alerts. */
 const MOST_REFUSALS = 2;
 const READ_ALERTS = 50;
+const DEATHS = { read: 50, shown: 3 };
 
 interface Happening {
   readonly at: number;
@@ -57,6 +59,19 @@ function endedAlerts(): Happening[] {
   });
 }
 
+/** Only devices that are still dead are known. Of very many, the list says more than a few lines can. */
+function deaths(count: number): Happening[] {
+  if (count === 0 || count > DEATHS.read) return [];
+  const asked = withQuery("devices", { only: "dead", limit: DEATHS.read });
+  const rows = feed<DevicePage>("deaths", asked, { everyMs: 10_000 }).body?.rows ?? [];
+  return rows.map(({ id, name, dead, dead_since: since }): Happening => ({
+    at: Date.parse(since!),
+    tone: "warn",
+    title: `${name} ${dead === "offline" ? "went offline" : "fell silent"}`,
+    href: deviceAddress(id),
+  })).sort((a, b) => b.at - a.at).slice(0, DEATHS.shown);
+}
+
 function refusals(): Happening[] {
   if (state.me.lacks.includes("/v1/operations/refused")) return [];
   return rowsOf<Refusal>("refused/list", MOST_REFUSALS).map((row) => ({
@@ -91,8 +106,13 @@ function eventLine({ at, tone, title, detail, href }: Happening): Content {
   );
 }
 
-export function whatHappened(): Content {
-  const events = [...endedAlerts(), ...refusals(), ...brokerStart()].sort((a, b) => b.at - a.at);
+export function whatHappened(devices: DevicePage | undefined): Content {
+  const events = [
+    ...deaths(devices?.counts.dead ?? 0),
+    ...endedAlerts(),
+    ...refusals(),
+    ...brokerStart(),
+  ].sort((a, b) => b.at - a.at);
   return events.length > 0 && h(
     "section",
     { key: "happened", id: "happened", "aria-label": "What happened" },

@@ -68,7 +68,7 @@ function backupFigure(providers: readonly Provider[] | undefined): KeyFigure {
   const href = "#storage";
   if (providers === undefined) return { href, value: "–" };
   const kept = providers.filter(({ backup_file }) => backup_file !== undefined);
-  if (kept.length === 0) return { href, value: "none", note: "set up" };
+  if (kept.length === 0) return { href, value: "none", note: "scheduled" };
   const isFailing = kept.some(({ backup_failing }) => backup_failing);
   const age = Math.max(...kept.map(({ backup_age_seconds }) => backup_age_seconds ?? Infinity));
   const unknown = kept.some(({ backup_file }) => backup_file === null) ? "none yet" : "unknown";

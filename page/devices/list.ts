@@ -1,4 +1,5 @@
 // The overview's list of devices. The broker searches and sorts them, and this shows one page.
+import { arriveAt } from "../arrival.ts";
 import { closedNote, errorText, PAYLOADS } from "../closed.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, some } from "../figures.ts";
@@ -60,7 +61,7 @@ function deviceLine(device: Device): Content {
       h("span.values", null, mainValues(device)),
       h("span.day", null, plotted && dayPlot(plotted)),
       h("span.battery", null, batteryGauge(device)),
-      h("span.heard", null, ago(heard)),
+      h("span.heard", null, ago(heard ?? device.dead_since)),
     ),
   );
 }
@@ -101,11 +102,11 @@ function whyEmpty({ counts, loading }: DevicePage): Content {
   if (filter === undefined) {
     return counts.hidden > 0 ? "All devices are hidden." : "No device is known.";
   }
-  const onclick = () => choose({ "devices.only": "hidden" });
+  const onclick = () => choose({ "devices.only": only ? undefined : "hidden" });
   return [
     "Nothing matches. ",
-    only !== "hidden" && counts.hidden > 0 &&
-    h("button.plain.link", { onclick }, "Search the hidden devices"),
+    (only || counts.hidden > 0) &&
+    h("button.plain.link", { onclick }, only ? "Search all devices" : "Search the hidden devices"),
   ];
 }
 
@@ -113,8 +114,8 @@ function rest(body: DevicePage): Content {
   const isPaged = chosen().page !== undefined;
   const more = body.matched - body.rows.length;
   const turn = (page?: number) => {
+    arriveAt(isPaged ? "#devices" : `#devices li:nth-child(${body.rows.length + 1}) a`);
     choose({ "devices.page": page });
-    document.getElementById("devices")!.scrollIntoView();
   };
   return (isPaged || more > 0) && h(
     "div.rest",
@@ -131,7 +132,7 @@ function rest(body: DevicePage): Content {
 export function deviceList({ body, error }: Feed<DevicePage>): Content {
   return h(
     "section",
-    { key: "devices", id: "devices", "aria-label": "Devices" },
+    { key: "devices", id: "devices", tabindex: -1, "aria-label": "Devices" },
     h("div.title", null, h("h2", null, "Devices"), body && [narrowingButtons(body), searchField()]),
     h(
       "div.panel",

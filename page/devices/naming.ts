@@ -10,15 +10,21 @@ function rename({ id, name }: Device): void {
     edit: { change: "set-device", device: { id, name: name.trim() } },
     fields: [
       textField("name", "Name", name, (text) => name = text),
-      h("p.about", null, "Its topics stay as they are. Without a name, it goes by them again."),
+      h(
+        "p.about",
+        null,
+        "Its topics stay as they are. Leave the name empty to get the first one back.",
+      ),
     ],
     done: () => notify("The name is saved."),
   }));
+  document.querySelector<HTMLInputElement>("dialog [name=name]")?.select();
 }
 
 function hideOrShow({ id, name, hidden }: Device): void {
   showEditForm(hidden ? `Show ${name} again?` : `Hide ${name}?`, () => ({
     edit: { change: "set-device", device: { id, hidden: !hidden } },
+    label: hidden ? "Show" : "Hide",
     fields: h(
       "p",
       null,

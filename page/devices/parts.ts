@@ -13,7 +13,7 @@ export function valueText({ value, unit, label }: DeviceValue): string {
 export function mainValues({ values }: Device): Content {
   const shown = values.filter(({ main }) => main);
   return shown.map((each, i) => {
-    const { name, value, unit, label } = each;
+    const { name, value, unit, label, hazard } = each;
     const isNumber = typeof value === "number";
     const isClear = label === undefined
       ? isNumber && unit && !shown.some((other) => other !== each && other.unit === unit)
@@ -23,19 +23,21 @@ export function mainValues({ values }: Device): Content {
       { title: name },
       i > 0 && " · ",
       !isClear && h("bdi", null, name, isNumber && label === undefined ? " " : ": "),
-      h("strong", null, h("bdi", null, valueText(each))),
+      h("strong", { class: hazard && "hazard" }, h("bdi", null, valueText(each))),
     );
   });
 }
 
 /** A badge names every state but `ok`, so only that needs a name for a screen reader. */
-export function stateDot({ state, low_battery: isLow }: Device): Content {
+export function stateDot({ state, low_battery: isLow, values }: Device): Content {
+  const isDoubtful = isLow || values.some(({ hazard }) => hazard);
   return state === "ok"
-    ? h("span.state", { class: isLow ? "warn" : "good", role: "img", "aria-label": "ok" })
+    ? h("span.state", { class: isDoubtful ? "warn" : "good", role: "img", "aria-label": "ok" })
     : h("span.state", { class: state === "firing" ? "bad" : "ring" });
 }
 
-export function stateBadges({ state, dead, alerts, low_battery: isLow, hidden }: Device): Content {
+export function stateBadges(device: Device): Content {
+  const { state, dead, alerts, low_battery: isLow, hidden, values } = device;
   const [first] = alerts;
   const isMuted = alerts.length > 0 && alerts.every(({ muted_until }) => muted_until);
   const title = [
@@ -46,6 +48,7 @@ export function stateBadges({ state, dead, alerts, low_battery: isLow, hidden }:
     state === "firing" && badge(title.filter(Boolean).join(" "), "bad"),
     isMuted && badge("muted"),
     dead && badge(dead, "warn"),
+    state !== "firing" && values.some(({ hazard }) => hazard) && badge("detected", "warn"),
     state === "unknown" && badge("not heard"),
     isLow && state !== "firing" && badge("low battery", "warn"),
     hidden && badge("hidden"),

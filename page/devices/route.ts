@@ -10,6 +10,8 @@ export interface DeviceValue {
   readonly label?: string;
   /** True for the few values that the device's line shows. */
   readonly main: boolean;
+  /** True if it reports water, smoke or gas. */
+  readonly hazard?: boolean;
   readonly topic: string;
   /** Empty if the payload is the value. */
   readonly field: string;
@@ -28,6 +30,7 @@ export interface Device {
   readonly state: "firing" | "offline" | "silent" | "ok" | "unknown";
   /** It is also set while an alert fires. */
   readonly dead: "offline" | "silent" | null;
+  readonly dead_since: string | null;
   readonly hidden: boolean;
   readonly low_battery: boolean;
   /** In percent. */
@@ -49,6 +52,7 @@ export interface DevicePage {
   readonly limit: number;
   readonly loading: boolean;
   readonly overflowed: boolean;
+  readonly only_channels: boolean;
   /** Why tables could not be read, by their names. The empty name stands for stored messages. */
   readonly unreadable?: Readonly<Record<string, string>>;
   /** These count all devices, whatever the search. */

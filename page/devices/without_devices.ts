@@ -11,8 +11,10 @@ import { howToConnect } from "./connect.ts";
 const sizeOf = <Row>(list: List<Row>) => pageOf(list).body?.total ?? NaN;
 const hasAmqpQueues = () => state.me.amqp && sizeOf(AMQP_QUEUES) > 0;
 
-function queuesAndChannels(): Content {
-  return [
+const seesLists = () => !state.me.lacks.includes("/v1/operations/overview");
+
+export function queuesAndChannels(): Content {
+  return seesLists() && [
     sizeOf(QUEUES) > 0 && listSection(QUEUES),
     hasAmqpQueues() && listSection(AMQP_QUEUES),
     // Each queue and its dead letters are channels too.
@@ -29,11 +31,10 @@ function isNew(): boolean {
 }
 
 export function withoutDevices(): Content {
-  const seesLists = !state.me.lacks.includes("/v1/operations/overview");
   return [
-    seesLists && queuesAndChannels(),
+    queuesAndChannels(),
     state.me.payloads
-      ? (!seesLists || isNew()) && howToConnect()
+      ? (!seesLists() || isNew()) && howToConnect()
       : h("p.about", { key: "closed" }, closedNote("Devices are hidden", PAYLOADS)),
   ];
 }

@@ -3,7 +3,7 @@ import { whatHappened } from "../devices/happened.ts";
 import { keyFigures } from "../devices/key_figures.ts";
 import { deviceList, firstLines, listedDevices } from "../devices/list.ts";
 import type { DevicePage } from "../devices/route.ts";
-import { withoutDevices } from "../devices/without_devices.ts";
+import { queuesAndChannels, withoutDevices } from "../devices/without_devices.ts";
 import { type Content, h } from "../dom.ts";
 import { pinnedPlots } from "../plot/pins.ts";
 import { place } from "../state.ts";
@@ -29,12 +29,14 @@ export function overviewView(): Content {
   // A phone has no room for both a long list and the alerts.
   const areAlertsOnTop = isEmpty ||
     oneColumn.matches && !(body && body.total >= firstLines() && namesAlerts(body));
+  const hasTroubles = body !== undefined && body.counts.dead + body.counts.low_battery > 0;
   const arePinsWanted = place().query.has("pin");
   return [
     areAlertsOnTop && alertsOfOverview(),
-    needsAttention(body !== undefined && body.counts.dead + body.counts.low_battery > 0),
+    needsAttention(hasTroubles),
     arePinsWanted && pinnedPlots(),
     keyFigures(body),
+    !isEmpty && body?.only_channels && !hasTroubles && queuesAndChannels(),
     isEmpty ? withoutDevices() : h(
       "div.columns",
       { key: "columns" },
@@ -43,11 +45,11 @@ export function overviewView(): Content {
         "div.side",
         null,
         !areAlertsOnTop && alertsOfOverview(),
-        !oneColumn.matches && whatHappened(),
+        !oneColumn.matches && whatHappened(body),
       ),
     ),
     !arePinsWanted && pinnedPlots(),
-    (isEmpty || oneColumn.matches) && whatHappened(),
+    (isEmpty || oneColumn.matches) && whatHappened(body),
     // A bookmark from 0.8.0 or before can ask for the broker's charts here.
     place().query.has("hours") && brokerView(),
   ];

@@ -249,6 +249,7 @@ paths:
                         name: {type: string}
                         state: {enum: [firing, offline, silent, ok, unknown]}
                         dead: {enum: [offline, silent, null], description: It is set also while the device fires.}
+                        dead_since: {type: [string, "null"]}
                         hidden: {type: boolean}
                         low_battery: {type: boolean}
                         battery: {type: [number, "null"], description: In percent.}
@@ -266,6 +267,7 @@ paths:
                               unit: {type: [string, "null"]}
                               label: {type: string}
                               main: {type: boolean}
+                              hazard: {type: boolean, description: "It reports water, smoke or gas."}
                               topic: {type: string}
                               field: {type: string}
                               at: {type: string}
@@ -279,6 +281,7 @@ paths:
                   limit: {type: number}
                   took_ms: {type: number}
                   counts: {type: object}
+                  only_channels: {type: boolean, description: "There is no table, and every device sends into a channel."}
                   loading: {type: boolean, description: "Stored messages or rows are still being read, so ask again."}
                   overflowed: {type: boolean, description: Some devices may be missing.}
                   unreadable: {type: object, description: "Why a table could not be read, by its name. The empty name stands for stored messages."}

@@ -74,6 +74,8 @@ Deno.test("the overview of a house with 60 devices", async (t) => {
     await browser.until(line("mailbox"), "low batteryclosed7 %");
     await browser.until("#figures", "Devices57 of 60 report.*Alerts3 firing.*Disk left[\\d.]+ .iB");
     await browser.until("#happened", "Water leak.*sink_leak · resolved after.*The broker started");
+    await browser.until("#happened", "pond_pump went offline");
+    await browser.until("#happened", "attic_climate fell silent");
     await browser.until(`${line("freezer")}:has(.day svg)`, ".");
     await site.publish(["tele/washer/LWT", "Online"], ["tele/dryer/LWT", "Online"]);
     site.time.passAtOnce(2 * SECOND);
@@ -102,6 +104,12 @@ Deno.test("the overview of a house with 60 devices", async (t) => {
     await open("");
     await browser.click("#more-devices");
     await untilLines(50);
+    await browser.until("#devices li:nth-child(13) a:focus", ".");
+    await browser.click("#devices li:nth-child(41) a");
+    await browser.until("main:focus .trail", "Home / ");
+    await browser.evaluate("history.back()");
+    await browser.until("#devices li:nth-child(41) a:focus", ".");
+    assert.equal((await browser.evaluate<string[]>(inSight(".device:focus"))).length, 1);
     await browser.click("#devices [aria-label='Next page']");
     await browser.until("#devices .pager", "51–60 of 60");
     await untilLines(10);
@@ -184,7 +192,7 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
 
   await t.step("a value without a unit has its name, and leads to Save", async () => {
     await open("");
-    await browser.until(".device", "<img src=x>water_leak: true95 %");
+    await browser.until(".device", "<img src=x>detectedwater_leak: true95 %");
     await browser.until("#devices li:first-child", "pumpoffline");
     assert.deepEqual(await browser.texts("#problems :text-is('Nothing needs attention.')"), []);
     assert.deepEqual(await browser.texts("#page img"), []);
@@ -193,7 +201,8 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
     await browser.click(".trail h2 a");
     await browser.click(".device:has-text('moisture 31')");
     await browser.click("#device-plots-list a:text-is('Save…')");
-    await browser.until("#keep-history", "Keep the history");
+    await browser.until("#keep-history:focus", "Keep the history");
+    assert.ok((await browser.evaluate<string[]>(inSight("#keep-history button"))).includes("Save"));
     assert.deepEqual((await browser.heard()).complaints, []);
   });
 

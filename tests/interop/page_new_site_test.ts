@@ -72,4 +72,13 @@ Deno.test("the overview of a broker without devices", async (t) => {
     await browser.screenshot(`${SHOTS}jobs-alone-1280.png`);
     assert.deepEqual((await browser.heard()).complaints, []);
   });
+
+  await t.step("a broker of channels alone shows them first, until a device reports", async () => {
+    await using site = await InProcessServer.start({ channels: "invoices: {type: append}" });
+    await site.publish(["invoices/1", { total: 11.5 }], ["invoices/2", { total: 3 }]);
+    await open(site);
+    await browser.until("main:has(#channels-list):has(.device)", "Channels.*invoices/#.*Devices");
+    await site.publish(["hall", { temperature: 20 }]);
+    await browser.until("main:not(:has(#channels-list))", "temperature 20");
+  });
 });

@@ -86,7 +86,7 @@ export class DevicesRoute {
     const work = this.#work ??= this.#begin();
     this.#idle?.cancel();
     this.#idle = timers.after(IDLE_MS, () => this.forget());
-    const { lines, gaps } = await work.maker.list(call, this.settings());
+    const { lines, gaps, isOfChannels } = await work.maker.list(call, this.settings());
     const counts = { reporting: 0, firing: 0, dead: 0, low_battery: 0, hidden: 0 };
     await visitAll(lines, clock, (line) => {
       const { name, rank, entry, sources } = line;
@@ -123,17 +123,22 @@ export class DevicesRoute {
       }
     }
     work.maker.readOn();
-    return listing.answerWith(shown.map(({ row }) => row), { ...gaps, counts });
+    return listing.answerWith(shown.map(({ row }) => row), {
+      ...gaps,
+      counts,
+      only_channels: isOfChannels,
+    });
   }
 }
 
 function rowOf(line: DeviceLine, values: ReturnType<typeof shownValues>) {
-  const { id, name, state, dead, entry, battery, heardMs, sources, alerts } = line;
+  const { id, name, state, dead, diedMs, entry, battery, heardMs, sources, alerts } = line;
   return {
     id,
     name,
     state,
     dead,
+    dead_since: diedMs === undefined ? null : new Date(diedMs),
     hidden: entry?.hidden ?? false,
     low_battery: battery.isLow,
     battery: battery.percent,

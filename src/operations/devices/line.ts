@@ -27,6 +27,9 @@ export class DeviceLine {
   entry: DeviceEntry | undefined;
   name = "";
   dead: Death | null = null;
+  /** When a dead device went offline, or sent its last reading. */
+  diedMs: number | undefined;
+  hasHazard = false;
   battery: Battery = { percent: null, isLow: false };
   /** When its last reading came, or else its status. */
   heardMs = -Infinity;
@@ -47,6 +50,7 @@ export class DeviceLine {
       dead === "offline",
       dead === "silent",
       state === "firing",
+      this.hasHazard,
       battery.isLow,
       state === "unknown",
       true,
@@ -65,7 +69,7 @@ export class DeviceLine {
     const online = this.sources.filter(({ traits }) => traits.form === "online");
     const offlineMs = latestOf(this.sources.filter(({ traits }) => traits.form === "offline"));
     this.heardMs = readMs > -Infinity ? readMs : latestOf(online);
-    const hasDied = deaths.values().map(sourceOf).some((death) =>
+    const death = deaths.values().map(sourceOf).find((death) =>
       death?.order && !death.isOutdated &&
       readings.every((each) => !each.order || each.isOutdated || isAfter(death, each))
     );
@@ -76,6 +80,7 @@ export class DeviceLine {
     const isSilent = readings.some(({ atMs, silentAfterMs = Infinity }) =>
       nowMs - readMs > silentAfterMs && readMs - atMs! <= silentAfterMs
     );
-    this.dead = hasDied || isOffline ? "offline" : isSilent ? "silent" : null;
+    this.dead = death || isOffline ? "offline" : isSilent ? "silent" : null;
+    this.diedMs = death?.atMs ?? (isOffline ? offlineMs : isSilent ? readMs : undefined);
   }
 }

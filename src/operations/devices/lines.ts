@@ -7,13 +7,14 @@ import type { Steps } from "../../platform/async/steps.ts";
 import { visible } from "../../platform/text/visible.ts";
 import type { Descriptions } from "../../topics/descriptions.ts";
 import { matches } from "../../topics/filter.ts";
-import { batteryOf } from "./battery.ts";
+import { batteryOf, isAboutBattery } from "./battery.ts";
 import { groupTopics } from "./grouping.ts";
 import { mayBeOfDevice } from "./levels.ts";
 import { DeviceLine } from "./line.ts";
 import { shortNames } from "./names.ts";
 import { fieldName } from "./ranking.ts";
 import { descriptionOf } from "./shown_values.ts";
+import { isHazard } from "./signs.ts";
 import type { DeviceSource } from "./source.ts";
 
 export interface LineParts {
@@ -72,7 +73,7 @@ function sourcesOfAlerts(
         topic,
         by: isSplit ? { [column]: by } : undefined,
         traits: { form: "keys" },
-        batteries: [],
+        signs: [],
         values: () => [],
       }],
     );
@@ -123,17 +124,17 @@ export function* linesOf(parts: LineParts): Steps<DeviceLine[]> {
   for (const [i, line] of all.entries()) {
     line.name = line.entry?.name ?? names[i];
     line.judge(nowMs, (topic) => deaths.get(topic));
-    line.battery = batteryOf(
-      line.sources.flatMap((source) =>
-        source.batteries.map((last) =>
-          [
-            fieldName(source.topic, last.field),
-            last,
-            descriptionOf(descriptions, source, last) ?? {},
-          ] as const
-        )
-      ),
+    const signs = line.sources.flatMap((source) =>
+      source.signs.map((last) =>
+        [
+          fieldName(source.topic, last.field),
+          last,
+          descriptionOf(descriptions, source, last) ?? {},
+        ] as const
+      )
     );
+    line.battery = batteryOf(signs.filter(([name]) => isAboutBattery(name)));
+    line.hasHazard = signs.some(([name, last]) => isHazard(name, last));
     yield;
   }
   return all;

@@ -35,6 +35,8 @@ const BYTES = { device: 600, value: 150 };
 
 export interface MadeList {
   readonly lines: readonly DeviceLine[];
+  /** True if all lines are only topics of channels, whose records may as well be invoices. */
+  readonly isOfChannels: boolean;
   readonly gaps: { loading: boolean; overflowed: boolean; unreadable?: Record<string, string> };
 }
 
@@ -87,7 +89,9 @@ export class ListMaker {
       ofBridges: this.bridges.of(deps.broker),
       nowMs: toMilliseconds(clock.wall()),
     }));
-    const list = { lines, gaps };
+    const isOfChannels = tables.length === 0 && lines.length > 0 &&
+      lines.every(({ sources }) => sources.some(({ topic }) => deps.broker.routes.holder(topic)));
+    const list = { lines, gaps, isOfChannels };
     const tookMs = clock.monotonic() - began;
     if (tookMs > KEPT.fromMs) {
       this.#kept.set(key, { list, settings, until: clock.monotonic() + KEPT.factor * tookMs });

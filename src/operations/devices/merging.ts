@@ -25,7 +25,7 @@ function merged(earlier: DeviceSource, later: DeviceSource): DeviceSource {
   return {
     ...{ topic, by, named, atMs, repeatedMs, traits, order, isOutdated, unreadBeforeMs },
     silentAfterMs: later.silentAfterMs ?? (isSameMessage ? earlier.silentAfterMs : undefined),
-    batteries: both(({ batteries }) => batteries),
+    signs: both(({ signs }) => signs),
     values: () => both((source) => source.values()),
   };
 }

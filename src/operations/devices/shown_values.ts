@@ -16,6 +16,7 @@ import type { DeviceLine } from "./line.ts";
 import { isOnlyStatus } from "./message.ts";
 import { shortNames } from "./names.ts";
 import { byRank, fieldName, Rank, type Ranked, rankOf } from "./ranking.ts";
+import { isHazard } from "./signs.ts";
 import type { DeviceSource, LastValue } from "./source.ts";
 
 /** A line shows no more values, and a second one only if it is of a wanted kind. */
@@ -71,7 +72,8 @@ function currentValues(sources: readonly DeviceSource[]): [DeviceSource, LastVal
 
 /** Returns the line's values, with the most wanted first. */
 export function valuesOf(line: DeviceLine, descriptions: Descriptions): LineValue[] {
-  const sources = line.sources.slice(0, MOST_SOURCES);
+  // The order in which topics were heard must not decide between values of one rank.
+  const sources = line.sources.slice(0, MOST_SOURCES).sort((a, b) => a.topic < b.topic ? -1 : 1);
   return currentValues(sources).map(([source, last]) => {
     const key = fieldName(source.topic, last.field);
     const about = descriptionOf(descriptions, source, last);
@@ -85,7 +87,7 @@ export function valuesOf(line: DeviceLine, descriptions: Descriptions): LineValu
     const guessed = Math.max(rankOf(key, last), isStale ? Rank.Sideline : 0);
     const isDescribed = (about?.name ?? about?.unit ?? about?.labels) !== undefined &&
       guessed < Rank.Sideline;
-    const rank = fires && guessed < Rank.Label
+    const rank = fires && guessed < Rank.Label || isHazard(key, last)
       ? Rank.Firing
       : isDescribed
       ? Math.min(guessed, Rank.Described)
@@ -121,12 +123,13 @@ function converted(about: ValueDescription | undefined, raw: PayloadValue | null
 export function shownValues(line: DeviceLine, values: readonly LineValue[]) {
   const names = atOnce(shortNames(values.map((each) => pathOf(line, each))));
   const worstMain = Math.max(Rank.Favourite, values[0]?.rank ?? 0);
-  return values.map(({ source, last, about, rank }, i) => ({
+  return values.map(({ source, last, about, key, rank }, i) => ({
     name: about?.name ?? names[i],
     ...converted(about, last.value),
     main: i === 0
       ? rank < Rank.Sideline
       : i < MOST_MAIN && rank <= Math.min(worstMain, Rank.Counter),
+    hazard: isHazard(key, last) || undefined,
     topic: source.topic,
     field: last.field === BARE_FIELD ? "" : last.field,
     at: new Date(last.atMs),

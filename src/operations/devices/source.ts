@@ -29,8 +29,8 @@ export interface DeviceSource {
   /** When the last row came, if it only repeated an old reading. */
   readonly repeatedMs?: number;
   readonly traits: MessageTraits;
-  /** Those of its values that may be about its battery. */
-  readonly batteries: readonly LastValue[];
+  /** Those of its values that may be about its battery or a hazard. */
+  readonly signs: readonly LastValue[];
   /** A longer pause is a silence. Only rows can show one. */
   readonly silentAfterMs?: number;
   /** For Sparkplug: of two messages, the later has the higher numbers. */

@@ -38,7 +38,7 @@ export class SparkplugMessages {
         topic,
         atMs,
         traits: { form: "keys" },
-        batteries: [],
+        signs: [],
         // The tree counts in seconds. A Will is dated when its node connects, so it wins a tie.
         order: [seen.at, isWill ? Infinity : own?.timestamp ?? 0, own?.seq ?? 0],
         isOutdated: isWill && wasReborn && born !== undefined && died !== undefined &&

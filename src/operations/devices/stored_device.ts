@@ -7,9 +7,9 @@ import { RowValues } from "../../storage/tables/column_values.ts";
 import { parsedJson } from "../../storage/tables/document.ts";
 import { plainField } from "../../topics/descriptions.ts";
 import { MOST_FIELDS } from "../topics/fields.ts";
-import { isAboutBattery } from "./battery.ts";
 import { fieldsOf, type MessageTraits, traitsOf } from "./message.ts";
 import { byRank, fieldName, Rank, rankOf } from "./ranking.ts";
+import { isSign } from "./signs.ts";
 import { silentAfterMs, type TimedValue } from "./silence.ts";
 import type { DeviceSource, LastValue } from "./source.ts";
 
@@ -60,7 +60,7 @@ export class StoredDevice implements DeviceSource {
   atMs = 0;
   repeatedMs: number | undefined;
   traits: MessageTraits = { form: "keys" };
-  batteries: readonly LastValue[] = [];
+  signs: readonly LastValue[] = [];
   silentAfterMs: number | undefined;
   order: readonly number[] | undefined;
   isOutdated = false;
@@ -185,9 +185,7 @@ export class StoredDevice implements DeviceSource {
       const isNew = known ? known.datedMs <= value.datedMs : this.#values.size < MOST_FIELDS;
       if (isNew) this.#values.set(value.field, value);
     }
-    this.batteries = this.values().filter(({ field }) =>
-      isAboutBattery(fieldName(this.topic, field))
-    );
+    this.signs = this.values().filter(({ field }) => isSign(fieldName(this.topic, field)));
   }
 
   #valuesIn({ doc, receivedAt: atMs }: RowOfDevice, document: unknown): DatedValue[] {

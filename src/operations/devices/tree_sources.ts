@@ -4,10 +4,10 @@ import { Pace } from "../../platform/async/pace.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { influxLines, parsedPayload, valuesIn } from "../topics/fields.ts";
 import type { SeenTopic } from "../topics/seen.ts";
-import { isAboutBattery } from "./battery.ts";
 import { mayBeOfDevice } from "./levels.ts";
 import { fieldsOf, type FieldValues, type MessageTraits, traitsOf } from "./message.ts";
 import { fieldName } from "./ranking.ts";
+import { isSign } from "./signs.ts";
 import type { DeviceSource, LastValue } from "./source.ts";
 import { SparkplugMessages } from "./sparkplug_messages.ts";
 
@@ -19,7 +19,7 @@ const JOB = /(^|\/)(jobs?|tasks?)(\/|$)/i;
 /** Only the traits are kept, since a tree can have far more topics than a page has lines. */
 class LastMessage implements DeviceSource {
   readonly traits: MessageTraits;
-  readonly batteries: readonly LastValue[];
+  readonly signs: readonly LastValue[];
   readonly #messages: number;
   readonly #at: number;
 
@@ -29,8 +29,8 @@ class LastMessage implements DeviceSource {
     this.#at = seen.at;
     const document = this.#document();
     this.traits = traitsOf(seen.topic, document);
-    this.batteries = this.#valuesOf(document)
-      .filter(({ field }) => isAboutBattery(fieldName(seen.topic, field)));
+    this.signs = this.#valuesOf(document)
+      .filter(({ field }) => isSign(fieldName(seen.topic, field)));
   }
 
   get topic(): string {

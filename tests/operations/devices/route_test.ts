@@ -55,18 +55,21 @@ devices:
   await rule("the worst come first, with their main values in their units", async () => {
     assert.deepEqual(await lines(server), [
       "Pond pump offline Power=79",
+      "sink ok water_leak=true",
       "mailbox ok contact=open",
       "Barn unknown",
       "Boiler ok temp=47 pressure=1.5",
       "cell ok level=2",
       "plug ok Energy=2kWh",
-      "sink ok water_leak=true",
     ]);
+    const [pump, sink] = (await loaded(server)).rows;
+    assert.ok(Math.abs(Date.parse(pump.dead_since) - server.now) < 2 * SECOND, pump.dead_since);
+    assert.deepEqual([sink.dead_since, sink.values[0].hazard], [null, true]);
   });
 
   await rule("the list is paged, searched and narrowed", async () => {
     const names = async (query: string) => (await loaded(server, query)).rows.map((it) => it.name);
-    assert.deepEqual(await names("limit=2&page=2"), ["Barn", "Boiler"]);
+    assert.deepEqual(await names("limit=2&page=2"), ["mailbox", "Barn"]);
     assert.deepEqual(await names("filter=ZIGBEE+si"), ["sink"]);
     assert.deepEqual(await names("only=dead"), ["Pond pump"]);
     assert.deepEqual(await names("only=low_battery"), ["mailbox"]);
@@ -271,6 +274,15 @@ Deno.test("the list does not end the wait that spares an SD card", async () => {
   assert.equal(server.sql("SELECT * FROM cold").length, 1);
   await server.time.pass(MINUTE);
   await until("the row", () => server.sql("SELECT * FROM cold").length === 2);
+});
+
+Deno.test("the order of the messages does not choose the main values", async () => {
+  await using server = await InProcessServer.start();
+  const names = ["pvPower", "homePower", "chargePower"];
+  await server.publish(...names.map((name): Sent => [`a/${name}`, "1"]));
+  await server.publish(...names.toReversed().map((name): Sent => [`b/${name}`, "1"]));
+  const [a, b] = await lines(server);
+  assert.equal(b, a.replace("a", "b"));
 });
 
 Deno.test("a battery is a level in percent, or a flag", async () => {

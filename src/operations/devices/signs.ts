@@ -1,0 +1,13 @@
+/** Picks the values that move a device up the list although no rule watches them. */
+import { isAboutBattery } from "./battery.ts";
+import type { LastValue } from "./source.ts";
+
+/** Of other states, such as a door's, only the owner knows which one is bad. */
+const HAZARD = /(^|[._ ])(water_?leak|leak|flood|smoke|gas|carbon_monoxide)$/i;
+
+/** @param name the result of `fieldName` */
+export const isSign = (name: string) => isAboutBattery(name) || HAZARD.test(name);
+
+export function isHazard(name: string, { value }: LastValue): boolean {
+  return `${value}` === "true" && HAZARD.test(name);
+}
