@@ -5,7 +5,7 @@ import { type Content, h } from "../dom.ts";
 import { type ClientListener, state } from "../state.ts";
 
 const SCHEMES = { mqtt: ["mqtt", "mqtts"], ws: ["ws", "wss"], amqp: ["amqp", "amqps"] };
-const NAMES = { mqtt: "MQTT", ws: "WebSocket", amqp: "AMQP" };
+const NAMES = { mqtt: "MQTT", ws: "MQTT for browsers", amqp: "AMQP" };
 
 const pageHost = () => location.hostname.replace(/^\[|\]$/g, "");
 
