@@ -64,6 +64,12 @@ async function siteOf(count: number): Promise<ShortStart> {
   return site;
 }
 
+/** Resolves in the first frame with lines. The driver's own waiting looks only twice a second. */
+const FIRST_LINES = `new Promise(function look(resolve) {
+  const text = document.querySelector("#devices")?.textContent;
+  requestAnimationFrame(() => /d\\d+[^]*humidity/.test(text) ? resolve() : look(resolve));
+})`;
+
 /** Opens the page of a broker that has only just started, and leaves it open. */
 async function visit(site: ShortStart, browser: Browser) {
   await browser.open({ url: `${site.url}/health` });
@@ -74,7 +80,7 @@ async function visit(site: ShortStart, browser: Browser) {
   const looking = async () => {
     const began = performance.now();
     await browser.go(site.link);
-    await browser.until("#devices", "d\\d+[^]*humidity");
+    await browser.evaluate(FIRST_LINES);
     figures.firstScreenMs = performance.now() - began;
     await until(
       "all rows",

@@ -98,9 +98,11 @@ export function routesOf(
     );
   let devices: Promise<DevicesRoute> | undefined;
   const devicesRoute = () =>
-    devices ??= import("./devices/devices_route.ts").then(({ DevicesRoute }) =>
-      new DevicesRoute(dashboard, actions, deps.settings)
-    );
+    devices ??= import("./devices/devices_route.ts").then(async ({ DevicesRoute }) => {
+      // Loading the code and first running it would together hold up publishers for too long.
+      await new Promise((resolve) => setTimeout(resolve, 2));
+      return new DevicesRoute(dashboard, actions, deps.settings);
+    });
   const ofTables = (route: "table" | "data"): HttpRoute["answer"] => async (call) => {
     const response = await (await tableRoutes())[route](call);
     if (call.request.method === "DELETE" && response.status !== 403) (await devices)?.forget();

@@ -31,8 +31,8 @@ const ONLY: Readonly<Record<string, (line: DeviceLine) => boolean>> = {
   low_battery: ({ battery }) => battery.isLow,
 };
 
-/** A request waits this long for its plots. The others come with a later answer. */
-const PLOTS_MS = 100;
+/** A request waits for its plots until it is this old. The others come with a later answer. */
+const PLOTS_MS = 150;
 
 /** What was read is forgotten when nobody has asked for this long. */
 const IDLE_MS = 60_000;
@@ -83,6 +83,7 @@ export class DevicesRoute {
     if (only !== null && only !== "hidden" && !Object.hasOwn(ONLY, only)) {
       throw new HttpError(400, `only is one of ${Object.keys(ONLY).join(", ")}, hidden`);
     }
+    const began = clock.monotonic();
     const work = this.#work ??= this.#begin();
     this.#idle?.cancel();
     this.#idle = timers.after(IDLE_MS, () => this.forget());
@@ -117,7 +118,8 @@ export class DevicesRoute {
     if (query.has("day", "true")) {
       const plotted = shown.slice(0, MOST.plots);
       for (const { first } of plotted) work.days.of(ingest?.(), first);
-      await endsWithin(work.days.queue, PLOTS_MS, timers);
+      const leftMs = began + PLOTS_MS - clock.monotonic();
+      if (leftMs > 0) await endsWithin(work.days.queue, leftMs, timers);
       for (const { first, row } of plotted) {
         Object.assign(row.values[0] ?? {}, { day: work.days.of(ingest?.(), first) });
       }

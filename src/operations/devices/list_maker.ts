@@ -28,7 +28,13 @@ const LONGEST_WAIT_MS = 5_000;
 const MOST_AWAITED = 200;
 
 /** A list that took longer than `fromMs` to make is kept for a multiple of its time. */
-const KEPT = { fromMs: 50, factor: 5 };
+const KEPT = { fromMs: 100, factor: 3 };
+
+/**
+ * A large list makes much garbage. If the event loop has no idle time to collect it in, publishers
+ * wait for 100 ms and more. So only the first list, which the user waits for, is made at full speed.
+ */
+const GENTLY = { stretchMs: 4, pauseMs: 5 };
 
 /** The estimated memory of a stored device, and of each of its values. */
 const BYTES = { device: 600, value: 150 };
@@ -43,6 +49,7 @@ export interface MadeList {
 export class ListMaker {
   readonly #stored: StoredSources;
   readonly #tree: TreeSources;
+  #isFirst = true;
   /** By their callers. */
   readonly #kept = new Map<string, { list: MadeList; settings: Settings; until: number }>();
 
@@ -77,18 +84,23 @@ export class ListMaker {
     const tables = this.#stored.tables.filter(({ layout }) =>
       scopesAllow(caller?.scopes, `/v1/operations/ingest/${layout.table}`)
     );
-    const gaps = await this.#read(seesTopics, tables);
+    const gaps = await this.#read(seesTopics, tables, caller);
     const began = clock.monotonic();
     const messages = seesTopics ? await this.#messages(caller) : [];
-    const lines = await inSlices(linesOf({
-      sources: await mergedSources(tables, messages, deps.broker.routes, new Pace(clock)),
+    const pace = this.#isFirst
+      ? new Pace(clock)
+      : new Pace(clock, GENTLY.stretchMs, GENTLY.pauseMs);
+    this.#isFirst = false;
+    const steps = linesOf({
+      sources: await mergedSources(tables, messages, deps.broker.routes, pace),
       alerts: alertsFor(deps.alerts?.(), caller).filter(({ table, topic }) => table && topic),
       entries: devicesOf(settings),
       listsUnheard: scopesAllow(caller?.scopes, "/v1/operations/config"),
       descriptions: descriptionsOf(settings),
       ofBridges: this.bridges.of(deps.broker),
       nowMs: toMilliseconds(clock.wall()),
-    }));
+    });
+    const lines = await inSlices(steps, pace);
     const isOfChannels = tables.length === 0 && lines.length > 0 &&
       lines.every(({ sources }) => sources.some(({ topic }) => deps.broker.routes.holder(topic)));
     const list = { lines, gaps, isOfChannels };
@@ -100,7 +112,11 @@ export class ListMaker {
   }
 
   /** Brings the tree and the tables up to date. Returns what is still missing. */
-  async #read(seesTopics: boolean, tables: StoredSources["tables"]): Promise<MadeList["gaps"]> {
+  async #read(
+    seesTopics: boolean,
+    tables: StoredSources["tables"],
+    caller: Caller | undefined,
+  ): Promise<MadeList["gaps"]> {
     const { deps, topics } = this.dashboard;
     const stored = this.#stored;
     const unreadable: Record<string, string> = {};
@@ -108,9 +124,13 @@ export class ListMaker {
       await stored.scan();
       if (stored.unread <= MOST_AWAITED) await stored.readRecent();
     };
+    const readMessages = async () => {
+      await topics!.loadMessages();
+      // The first scan keeps a thread of the storage busy, so the messages are parsed meanwhile.
+      if (tables.some(({ isScanned }) => !isScanned)) await this.#messages(caller);
+    };
     const reading = Promise.all([
-      seesTopics &&
-      topics!.loadMessages().catch((error) => unreadable[""] = errorText(error)),
+      seesTopics && readMessages().catch((error) => unreadable[""] = errorText(error)),
       tables.length > 0 && readRows(),
     ]);
     const isRead = await endsWithin(reading, LONGEST_WAIT_MS, deps.broker.context.timers);

@@ -7,7 +7,11 @@ const STRETCH_MS = 4;
 export class Pace {
   #began: number;
 
-  constructor(private readonly clock: Clock, private readonly stretchMs = STRETCH_MS) {
+  constructor(
+    private readonly clock: Clock,
+    private readonly stretchMs = STRETCH_MS,
+    private readonly pauseMs = 0,
+  ) {
     this.#began = clock.monotonic();
   }
 
@@ -18,7 +22,7 @@ export class Pace {
       setTimeout(() => {
         this.#began = this.clock.monotonic();
         resolve();
-      }, 0)
+      }, this.pauseMs)
     );
   }
 }

@@ -14,8 +14,7 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-export async function inSlices<T>(steps: Steps<T>): Promise<T> {
-  const pace = new Pace(systemClock);
+export async function inSlices<T>(steps: Steps<T>, pace = new Pace(systemClock)): Promise<T> {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
