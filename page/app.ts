@@ -121,7 +121,7 @@ function draw(): void {
       me && `The data below is from ${clockTime(heardAt!)}. `,
       "The page keeps trying.",
     ),
-    h("main", { key: view, tabindex: -1, class: gone && "stale" }, me && VIEWS.get(view)!()),
+    h("main", { key: view, class: gone && "stale" }, me && VIEWS.get(view)!()),
     h("dialog", { "aria-labelledby": "dialog-title", oncancel: closeDialog }, asking?.()),
     h("div", { id: "notice", role: "status" }, state.notice),
   ]);

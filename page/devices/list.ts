@@ -132,7 +132,7 @@ function rest(body: DevicePage): Content {
 export function deviceList({ body, error }: Feed<DevicePage>): Content {
   return h(
     "section",
-    { key: "devices", id: "devices", tabindex: -1, "aria-label": "Devices" },
+    { key: "devices", id: "devices", "aria-label": "Devices" },
     h("div.title", null, h("h2", null, "Devices"), body && [narrowingButtons(body), searchField()]),
     h(
       "div.panel",

@@ -56,7 +56,7 @@ export interface DevicePage {
   /** Why tables could not be read, by their names. The empty name stands for stored messages. */
   readonly unreadable?: Readonly<Record<string, string>>;
   /** These count all devices, whatever the search. */
-  readonly counts: Readonly<Record<Narrowing | "reporting", number>>;
+  readonly counts: Readonly<Record<Narrowing | "reporting" | "hazard", number>>;
 }
 
 export function devicesFeed(key: string, query: Query): Feed<DevicePage> {

@@ -425,7 +425,7 @@ export function keepHistory(
   const removed = tables.find((table) => isRemoved(table) && table !== shown?.route.table);
   return h(
     "section.panel.advice",
-    { key: "advice", id: "keep-history", tabindex: -1 },
+    { key: "advice", id: "keep-history" },
     h("h2", null, `Keep the history of ${field ?? "this topic"}`),
     shown && removed &&
       h(

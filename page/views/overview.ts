@@ -29,7 +29,8 @@ export function overviewView(): Content {
   // A phone has no room for both a long list and the alerts.
   const areAlertsOnTop = isEmpty ||
     oneColumn.matches && !(body && body.total >= firstLines() && namesAlerts(body));
-  const hasTroubles = body !== undefined && body.counts.dead + body.counts.low_battery > 0;
+  const hasTroubles = body !== undefined &&
+    (["dead", "hazard", "low_battery"] as const).some((key) => body.counts[key] > 0);
   const arePinsWanted = place().query.has("pin");
   return [
     areAlertsOnTop && alertsOfOverview(),

@@ -1,4 +1,5 @@
 import { Rank, rankOf } from "../../src/operations/devices/ranking.ts";
+import { isHazard } from "../../src/operations/devices/signs.ts";
 import { isLabel, measuredFirst } from "../../src/operations/topics/measurements.ts";
 import { beforeNul } from "../../src/operations/topics/values.ts";
 import { closedNote, closedView, MESSAGES, PAYLOADS } from "../closed.ts";
@@ -140,13 +141,14 @@ function gistOf(row: TopicRow): string {
   // A state further down, such as that of an update, is seldom the device's own.
   const states = Object.entries(doc!).flatMap(([field, value]) =>
     typeof value === "boolean" || typeof value === "string" && value !== ""
-      ? { text: `${field} ${value}`, rank: rankOf(field, { field, value, atMs: 0 }) }
+      ? { field, value, atMs: 0 }
       : []
   );
-  const stateOf = (wanted: number) => states.find(({ rank }) => rank === wanted)?.text;
-  const detected = stateOf(Rank.Detected);
-  return (detected ? [detected, ...measured] : measured.concat(stateOf(Rank.State) ?? []))
-    .join(" · ");
+  const firstOf = (rank: number) => states.find((each) => rankOf(each.field, each) === rank);
+  const detected = states.find((each) => isHazard(each.field, each)) ?? firstOf(Rank.Detected);
+  const main = detected ?? firstOf(Rank.State);
+  const told = main ? [`${main.field} ${main.value}`] : [];
+  return (detected ? [...told, ...measured] : [...measured, ...told]).join(" · ");
 }
 
 /** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */

@@ -78,6 +78,10 @@ Deno.test("the overview of a broker without devices", async (t) => {
     await site.publish(["invoices/1", { total: 11.5 }], ["invoices/2", { total: 3 }]);
     await open(site);
     await browser.until("main:has(#channels-list):has(.device)", "Channels.*invoices/#.*Devices");
+    await site.publish(["invoices/3", { smoke: true }]);
+    await browser.until("main:not(:has(#channels-list))", "smoke: true");
+    await site.publish(["invoices/3", { smoke: false }]);
+    await browser.until("#channels-list", "invoices");
     await site.publish(["hall", { temperature: 20 }]);
     await browser.until("main:not(:has(#channels-list))", "temperature 20");
   });

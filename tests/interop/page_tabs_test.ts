@@ -106,7 +106,7 @@ Deno.test("five tabs lead to every view", async (t) => {
   await t.step("a card names a leak before a battery, and opens on its plot", async () => {
     await site.time.pass(SECOND);
     await site.publish(
-      ["zigbee/sink", { battery: 95, linkquality: 80, water_leak: true }],
+      ["zigbee/sink", { battery: 95, contact: true, linkquality: 80, water_leak: true }],
       ["zigbee/plug", { child_lock: false, current: 1.2, energy: 14.5, state: "ON" }],
       ["zigbee/log", { status: "failed", retry: false }],
     );
@@ -116,5 +116,8 @@ Deno.test("five tabs lead to every view", async (t) => {
     await browser.until(".recent code", '^{"status":"failed","retry":false}$');
     await browser.click(".recent a[title='zigbee/sink']");
     await browser.until("#plot ~ #message", "linkquality");
+    // The keys go on from what was clicked, and not from the top of the view.
+    await browser.click("#message pre");
+    assert.equal(await browser.evaluate(`document.querySelector("main").matches(":focus")`), false);
   });
 });

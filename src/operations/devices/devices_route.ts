@@ -88,13 +88,14 @@ export class DevicesRoute {
     this.#idle?.cancel();
     this.#idle = timers.after(IDLE_MS, () => this.forget());
     const { lines, gaps, isOfChannels } = await work.maker.list(call, this.settings());
-    const counts = { reporting: 0, firing: 0, dead: 0, low_battery: 0, hidden: 0 };
+    const counts = { reporting: 0, firing: 0, dead: 0, hazard: 0, low_battery: 0, hidden: 0 };
     await visitAll(lines, clock, (line) => {
       const { name, rank, entry, sources } = line;
       if (entry?.hidden) counts.hidden++;
       else {
         listing.total++;
         if (line.dead === null && line.heardMs > -Infinity) counts.reporting++;
+        if (line.hasHazard) counts.hazard++;
         for (const key of ["firing", "dead", "low_battery"] as const) {
           if (ONLY[key](line)) counts[key]++;
         }

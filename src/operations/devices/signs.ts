@@ -2,8 +2,8 @@
 import { isAboutBattery } from "./battery.ts";
 import type { LastValue } from "./source.ts";
 
-/** Of other states, such as a door's, only the owner knows which one is bad. */
-const HAZARD = /(^|[._ ])(water_?leak|leak|flood|smoke|gas|carbon_monoxide)$/i;
+/** Of other states, such as a door's or a gas valve's, only the owner knows which one is bad. */
+const HAZARD = /^gas$|(^|\.)(water_?leak|leak|flood|smoke|carbon_monoxide)$/i;
 
 /** @param name the result of `fieldName` */
 export const isSign = (name: string) => isAboutBattery(name) || HAZARD.test(name);

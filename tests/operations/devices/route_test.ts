@@ -77,7 +77,7 @@ devices:
     assert.deepEqual(await names("id=test"), ["test"]);
     const { total, counts } = await loaded(server, "limit=1000");
     assert.deepEqual({ total, ...counts }, {
-      ...{ total: 7, reporting: 5, firing: 0, dead: 1, low_battery: 1, hidden: 1 },
+      ...{ total: 7, reporting: 5, firing: 0, dead: 1, hazard: 1, low_battery: 1, hidden: 1 },
     });
     for (const query of ["limit=1001", "only=toString"]) {
       assert.equal((await server.request(`devices?${query}`)).status, 400);
@@ -283,6 +283,18 @@ Deno.test("the order of the messages does not choose the main values", async () 
   await server.publish(...names.toReversed().map((name): Sent => [`b/${name}`, "1"]));
   const [a, b] = await lines(server);
   assert.equal(b, a.replace("a", "b"));
+});
+
+Deno.test("only a detector's own key is a hazard", async () => {
+  await using server = await InProcessServer.start();
+  await server.publish(
+    ["a", { no_leak: true, has_gas: true, capabilities: { gas: true }, smoke: false }],
+    ["b/valve/gas", "true"],
+    ["c", { gas: true }],
+    ["d/sensor/flood", "true"],
+  );
+  const { rows, counts } = await loaded(server);
+  assert.deepEqual([counts.hazard, ...rows.map(({ name }) => name)], [2, "c", "d", "a", "b"]);
 });
 
 Deno.test("a battery is a level in percent, or a flag", async () => {
