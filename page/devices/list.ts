@@ -47,6 +47,13 @@ export function listedDevices(): Feed<DevicePage> {
   return devicesFeed("devices", { ...choice, limit, day: "true" });
 }
 
+/** A device that is not saved may be new to its owner, and a serial number alone says little. */
+function origin({ id, name, topics, values }: Device): Content {
+  const text = topics.length === 1 ? topics[0] : id;
+  return !phone.matches && text !== name && !values.some(({ table }) => table) &&
+    h("span.origin", { title: text }, text);
+}
+
 function deviceLine(device: Device): Content {
   const { id, name, values, dead, last_heard: heard } = device;
   const plotted = values.find(({ day }) => day);
@@ -57,7 +64,7 @@ function deviceLine(device: Device): Content {
       "a.device",
       { href: deviceAddress(id), class: dead && "dead", "data-state": device.state },
       stateDot(device),
-      h("span.who", null, h("bdi", { title: name }, name), stateBadges(device)),
+      h("span.who", null, h("bdi", { title: name }, name), stateBadges(device), origin(device)),
       h("span.values", null, mainValues(device)),
       h("span.day", null, plotted && dayPlot(plotted)),
       h("span.battery", null, batteryGauge(device)),

@@ -192,10 +192,14 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
 
   await t.step("a value without a unit has its name, and leads to Save", async () => {
     await open("");
-    await browser.until(".device", "<img src=x>detectedwater_leak: true95 %");
+    await browser.until(
+      ".device",
+      "<img src=x>detectedzigbee2mqtt/<img src=x>water_leak: true95 %",
+    );
     await browser.until("#devices li:first-child", "pumpoffline");
     assert.deepEqual(await browser.texts("#problems :text-is('Nothing needs attention.')"), []);
     assert.deepEqual(await browser.texts("#page img"), []);
+    await browser.until(".device:has-text('level 412') .origin", "^cistern/level$");
     await browser.click(".device:has-text('level 412')");
     await browser.until("#device-plots-list .reading", "412");
     await browser.click(".trail h2 a");
