@@ -253,9 +253,8 @@ interface EditForm extends Submission {
  */
 export function showEditForm(title: string, form: () => EditForm, saving = new Saving()): void {
   const dialog = (): Content => {
-    const { edit, done, fields, summary, isIncomplete, beside, below, label: own } = form();
+    const { edit, done, fields, summary, isIncomplete, beside, below, label } = form();
     const removal = REMOVALS[edit.change];
-    const label = own ?? removal ?? (edit.change === "put-back" ? "Put back" : "Save");
     const onsubmit = async (event: Event) => {
       event.preventDefault();
       await saving.send({
@@ -281,7 +280,7 @@ export function showEditForm(title: string, form: () => EditForm, saving = new S
           summary,
           h("button", { type: "button", onclick: closeDialog }, "Cancel"),
           beside,
-          saving.button(label, {
+          saving.button(label ?? removal ?? "Save", {
             id: "confirm",
             class: removal && "danger",
             disabled: isIncomplete,

@@ -4,16 +4,8 @@ import { bytes, count, duration, exact, rate, some } from "../figures.ts";
 import { type Status, statusFeed } from "../plots.ts";
 import { feed, phone } from "../state.ts";
 import { unmutedCount } from "../views/alerts.ts";
+import type { ProviderRow } from "../views/storage.ts";
 import type { DevicePage } from "./route.ts";
-
-interface Provider {
-  readonly disk_free?: number;
-  readonly disk_size?: number;
-  /** These are absent without scheduled backups. */
-  readonly backup_file?: string | null;
-  readonly backup_age_seconds?: number | null;
-  readonly backup_failing?: boolean;
-}
 
 interface KeyFigure {
   readonly href: string;
@@ -56,7 +48,7 @@ function alertsFigure({ alerts_by_rule: rules = [] }: Status): KeyFigure {
 }
 
 /** Of several disks, it shows the one with the least room. */
-function diskFigure(providers: readonly Provider[]): KeyFigure {
+function diskFigure(providers: readonly ProviderRow[]): KeyFigure {
   const [least] = providers.filter(({ disk_free }) => disk_free !== undefined)
     .sort((a, b) => a.disk_free! - b.disk_free!);
   const note = least && `of ${bytes(least.disk_size)}`;
@@ -64,7 +56,7 @@ function diskFigure(providers: readonly Provider[]): KeyFigure {
 }
 
 /** Of several providers, it shows the oldest backup. */
-function backupFigure(providers: readonly Provider[] | undefined): KeyFigure {
+function backupFigure(providers: readonly ProviderRow[] | undefined): KeyFigure {
   const href = "#storage";
   if (providers === undefined) return { href, value: "–" };
   const kept = providers.filter(({ backup_file }) => backup_file !== undefined);
@@ -91,7 +83,7 @@ function devicesFigure({ total, counts }: DevicePage): KeyFigure {
 export function keyFigures(devices: DevicePage | undefined): Content {
   const status = statusFeed().body;
   if (status === undefined) return undefined;
-  const providers = feed<{ rows: Provider[] }>("providers", "overview/providers", {
+  const providers = feed<{ rows: ProviderRow[] }>("providers", "overview/providers", {
     everyMs: 10_000,
   }).body?.rows;
   const perSecond = rate(publishRate(status));

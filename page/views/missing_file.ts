@@ -16,6 +16,7 @@ function putBack(): void {
   showEditForm("Put back the saved tables and alerts?", () => ({
     fields: [contents(), h("p", null, "They run again at once. What you have saved since stays.")],
     edit: { change: "put-back" },
+    label: "Put back",
     done: () => notify("The saved tables and alerts are back."),
   }));
 }

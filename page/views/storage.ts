@@ -5,12 +5,14 @@ import { plotSection } from "../plots.ts";
 import { figure, type List, listSection, words } from "../table.ts";
 import { memorySections } from "./memory.ts";
 
-interface ProviderRow {
+export interface ProviderRow {
   readonly provider: string;
   readonly type: string;
   readonly bytes: number;
   readonly max_bytes: number;
-  readonly disk_free: number;
+  /** These two are absent for a provider without a disk. */
+  readonly disk_free?: number;
+  readonly disk_size?: number;
   readonly commits: number;
   readonly waiting: number;
   readonly unflushed_seconds: number;

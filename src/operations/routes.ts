@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Credentials } from "../auth/credentials.ts";
 import type { UserSource } from "../auth/users/source.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
@@ -100,7 +101,7 @@ export function routesOf(
   const devicesRoute = () =>
     devices ??= import("./devices/devices_route.ts").then(async ({ DevicesRoute }) => {
       // Loading the code and first running it would together hold up publishers for too long.
-      await new Promise((resolve) => setTimeout(resolve, 2));
+      await sleep(2);
       return new DevicesRoute(dashboard, actions, deps.settings);
     });
   const ofTables = (route: "table" | "data"): HttpRoute["answer"] => async (call) => {
