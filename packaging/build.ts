@@ -57,42 +57,26 @@ async function main(): Promise<void> {
   const forced = readKind(values.kind);
   requirePinnedRuntime();
   const revision = await revisionOf(ROOT);
-  const flags = runFlags(ROOT);
   Deno.mkdirSync(WORK, { recursive: true });
-  const commonNotices = await thirdPartyNotices(ROOT);
+  const buildFolder = await folderBuilder(WORK, revision);
   const sources = new Set<string>();
-  let last: { kind: BuildKind; notices: string; program: Program } | undefined;
-  const programOf = async (kind: BuildKind, notices: string) => {
-    if (last?.kind !== kind || last.notices !== notices) {
-      last = { kind, notices, program: await bundle(ROOT, WORK, kind, revision.text, notices) };
-    }
-    return last.program;
-  };
 
   for (const target of targets) {
     const base = forced === "portable" ? undefined : await compileBase(target);
     const kind = forced ?? (base === undefined ? "portable" : "compiled");
     const library = kind === "portable" ? await libraryFor(target, values.release) : undefined;
     library?.sources.forEach((source) => sources.add(source));
-    const notices = commonNotices + (library?.notices ?? "");
     const directory = `${DIST}/saguin-${VERSION}-${target.name}`;
-    removeTree(directory);
-    Deno.mkdirSync(directory, { recursive: true });
     const executable = `${directory}/saguin`;
-    const program = await programOf(kind, notices);
+    removeTree(directory);
     try {
-      if (kind === "compiled") {
-        await compile(target, program, flags, executable, base?.denortBin);
-      } else await pack(target, program, flags, executable, library);
-      requireLargePagesFit(target, Deno.readFileSync(executable));
-      Deno.chmodSync(executable, EXECUTABLE_MODE);
+      await buildFolder(directory, { target, kind, denortBin: base?.denortBin, library });
       await compareVersion(target, executable, kind, revision);
     } catch (error) {
       // Remove the partial output, so that it is not mistaken for a finished build.
       removeTree(directory);
       throw error;
     }
-    writeBeside(directory, target, notices, revision);
     if (target.debian !== undefined) layOutImage(target.debian, executable);
     const archive = writeArchive(directory, revision);
     const size = (path: string) => `${(Deno.statSync(path).size / 1e6).toFixed(1)} MB`;
@@ -107,6 +91,43 @@ async function main(): Promise<void> {
   }
   removeTree(WORK);
   writeChecksums(DIST, VERSION);
+}
+
+interface Build {
+  readonly target: Target;
+  readonly kind: "compiled" | "portable";
+  /** The base binary of a compiled file. */
+  readonly denortBin?: string;
+  /** The C library of a portable file. */
+  readonly library?: CLibrary;
+}
+
+/**
+ * Returns a function that fills a directory with the executable and the files that ship with it, and
+ * returns the program inside. The program stays in `work`, where the next target may reuse it.
+ */
+export async function folderBuilder(
+  work: string,
+  revision: Revision,
+): Promise<(directory: string, build: Build) => Promise<Program>> {
+  const flags = runFlags(ROOT);
+  const commonNotices = await thirdPartyNotices(ROOT);
+  let last: { kind: BuildKind; notices: string; program: Program } | undefined;
+  return async (directory, { target, kind, denortBin, library }) => {
+    const notices = commonNotices + (library?.notices ?? "");
+    if (last?.kind !== kind || last.notices !== notices) {
+      last = { kind, notices, program: await bundle(ROOT, work, kind, revision.text, notices) };
+    }
+    const { program } = last;
+    Deno.mkdirSync(directory, { recursive: true });
+    const executable = `${directory}/saguin`;
+    if (kind === "compiled") await compile(target, program, flags, executable, denortBin);
+    else Deno.writeFileSync(executable, await pack(target, program, flags, work, library));
+    requireLargePagesFit(target, Deno.readFileSync(executable));
+    Deno.chmodSync(executable, EXECUTABLE_MODE);
+    writeBeside(directory, target, notices, revision);
+    return program;
+  };
 }
 
 function readKind(given: string | undefined): "compiled" | "portable" | undefined {
@@ -134,15 +155,14 @@ async function pack(
   target: Target,
   program: Program,
   flags: readonly string[],
-  executable: string,
+  work: string,
   library: CLibrary | undefined,
-): Promise<void> {
+): Promise<Uint8Array> {
   const runtime = { ...await runtimeOf(target, RUNTIMES), libraries: library?.files };
   requireLargePagesFit(target, runtime.bytes);
-  const bytes = target.compilers.length > 0
-    ? singleFile(await compileLauncher(ROOT, WORK, target), runtime, program, flags)
+  return target.compilers.length > 0
+    ? singleFile(await compileLauncher(ROOT, work, target), runtime, program, flags)
     : shellFile(shellLauncher(ROOT), runtime, program, flags);
-  Deno.writeFileSync(executable, bytes);
 }
 
 /**

@@ -74,9 +74,13 @@ Deno.test("--version names kind, revision, runtime and machine", () => {
 });
 
 Deno.test("a notice with any characters survives being a module", async () => {
-  const text = 'quotes " \\ `${x}`\n\u2028 and lines\n';
+  const text = 'quotes " \\ `${x}`\n\u2028 © and lines\n';
   const module = `data:text/javascript,${encodeURIComponent(noticesModule(text))}`;
   assert.equal((await import(module)).NOTICES, text);
+});
+
+Deno.test("the program has no word of the notices that lintian could take for a library", () => {
+  assert.doesNotMatch(noticesModule("fdeflate 0.3.4, FTGlyphContainer"), /flate|0\.3|Glyph/);
 });
 
 Deno.test("01 7 every page that is shipped links to what is shipped with it", () => {

@@ -1,14 +1,12 @@
 /**
- * `deno compile` with the flags of a release. The pinned `deno` stands in for the base binary, so the
+ * The compiled kind as a release builds it. Only the base binary is replaced, by the pinned `deno`, so the
  * output cannot serve. It has the same embedded files and links the same libraries as a real one.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { fileURLToPath } from "node:url";
-import { put } from "../../../packaging/beside.ts";
-import { compile, runFlags } from "../../../packaging/compile.ts";
+import { folderBuilder } from "../../../packaging/build.ts";
 import { packageOf } from "../../../packaging/deb.ts";
-import { bundle } from "../../../packaging/program.ts";
 import { revisionOf } from "../../../packaging/revision.ts";
 import { hostTarget } from "../../../packaging/targets.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
@@ -20,9 +18,10 @@ Deno.test("a compiled executable", async (t) => {
   const { directory } = temporaryPlace();
   try {
     const [target, revision] = [hostTarget()!, await revisionOf(ROOT)];
-    const program = await bundle(ROOT, directory, "compiled", revision.text, "notices");
-    await compile(target, program, runFlags(ROOT), `${directory}/saguin`, Deno.execPath());
-    const executable = Buffer.from(Deno.readFileSync(`${directory}/saguin`).buffer);
+    const built = `${directory}/built`;
+    const build = await folderBuilder(directory, revision);
+    const program = await build(built, { target, kind: "compiled", denortBin: Deno.execPath() });
+    const executable = Buffer.from(Deno.readFileSync(`${built}/saguin`).buffer);
 
     await t.step("embeds the worker entry and every chunk that is loaded later", () => {
       const texts = program.files.map((file) =>
@@ -43,15 +42,7 @@ Deno.test("a compiled executable", async (t) => {
     });
 
     await t.step("makes a package that passes lintian", async () => {
-      const beside = {
-        "saguin.service": "packaging/systemd/saguin.service",
-        "saguin.yaml": "packaging/saguin.yaml",
-        "THIRD-PARTY-NOTICES.txt": "LICENSE",
-      };
-      for (const [name, path] of Object.entries(beside)) {
-        put(`${directory}/${name}`, Deno.readFileSync(`${ROOT}/${path}`), 0o644);
-      }
-      await expectLintianPasses(await packageOf(target, directory, directory, revision));
+      await expectLintianPasses(await packageOf(target, built, directory, revision));
     });
   } finally {
     Deno.removeSync(directory, { recursive: true });

@@ -3,6 +3,8 @@
  * somebody else, or on another processor. SAGUIN_MACHINE names the processor.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
+import { thirdPartyNotices } from "../../../packaging/notices.ts";
 import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
 import { STOP_NUMBERS } from "../../../src/storage/database/start/stop_numbers.ts";
 import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
@@ -19,6 +21,7 @@ import {
 } from "../../support/broker_process.ts";
 import { patient } from "../../support/wait.ts";
 
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const MACHINE = Deno.env.get("SAGUIN_MACHINE") ?? Deno.build.arch;
 /** The first of all starts unpacks. */
 const UNPACK_MS = patient(60_000);
@@ -101,4 +104,11 @@ Deno.test("a built file runs, stores, survives kill -9 and migrates a backup bot
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     });
   }
+});
+
+Deno.test("a built file prints the notices of its build", async () => {
+  const notices = await thirdPartyNotices(ROOT);
+  const { stdout } = await good(["--licenses"], UNPACK_MS);
+  // A portable file adds those of its C library.
+  assert.equal(stdout.slice(0, notices.length), notices);
 });
