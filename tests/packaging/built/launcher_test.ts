@@ -6,10 +6,10 @@ import {
   compiledIn,
   FILES,
   fillsOf,
+  FLAGS,
   LAUNCHERS,
   MIB,
   NOBODY,
-  PERMISSIONS,
   rig,
   RUNTIME,
   unpackedIn,
@@ -45,7 +45,9 @@ for (const launcher of LAUNCHERS) {
     assert.deepEqual(valuesOf(first, "at"), [`${cache}/${runtimeName}/saguin`]);
     assert.deepEqual(valuesOf(first, "argument"), [
       ...["run", "--quiet", "--no-config", "--no-lock", "--no-remote", "--no-npm", "--cached-only"],
-      ...PERMISSIONS,
+      ...FLAGS.map((flag) =>
+        flag.startsWith("--v8-") ? `${flag},--verify-snapshot-checksum` : flag
+      ),
       `${cache}/${programName}/main.js`,
       ...["--config", "a b", ""],
     ]);

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
+import { filesBeside } from "../../../packaging/beside.ts";
 import { setupScript } from "../../../packaging/setup_script.ts";
 import { executable, temporaryPlace } from "../../support/broker_process.ts";
 
@@ -15,6 +16,8 @@ export const DOWNLOAD = "/home/pi/down load";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin";
 /** All machines share what the broker compiles or unpacks, which takes seconds. */
 const COMPILED = `${CLONE}/run/setup-modules`;
+/** The archive's folders have only documents and examples, which take long to copy. */
+const ARCHIVE_FILES = filesBeside(CLONE, "linux").filter(({ name }) => !name.includes("/"));
 const BUILT_AT = Date.parse("2025-01-01") / 1000;
 
 export class Machine implements AsyncDisposable {
@@ -41,13 +44,14 @@ export class Machine implements AsyncDisposable {
     const machine = new Machine(directory, init);
     await machine.run(
       `mkdir -p "$1" && chmod 700 /home/pi && cd "$1"
-      cp "$2/packaging/systemd/saguin.service" "$2/packaging/cgroup.sh" "$2/packaging/saguin.yaml" .
-      printf '#!/bin/sh\\nSAGUIN_CACHE=/compiled/cache DENO_DIR=/compiled/$(id -u) exec "%s" "$@"\\n' "$3" >saguin
+      printf '#!/bin/sh\\nSAGUIN_CACHE=/compiled/cache DENO_DIR=/compiled/$(id -u) exec "%s" "$@"\\n' "$2" >saguin
       chmod 700 saguin`,
       DOWNLOAD,
-      CLONE,
       saguin,
     );
+    for (const { name, path } of ARCHIVE_FILES) {
+      Deno.copyFileSync(`${CLONE}/${path}`, machine.path(`${DOWNLOAD}/${name}`));
+    }
     machine.write(`${DOWNLOAD}/saguin-setup`, setupScript(BUILT_AT), 0o700);
     return machine;
   }

@@ -5,6 +5,7 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { deflateRawSync } from "node:zlib";
+import { runFlags } from "../../../../packaging/compile.ts";
 import { compileLauncher, shellLauncher } from "../../../../packaging/launchers.ts";
 import type { Program } from "../../../../packaging/program.ts";
 import { type Runtime, shellFile, singleFile } from "../../../../packaging/single_file.ts";
@@ -119,17 +120,17 @@ export const compiled = await compileLauncher(ROOT.replace(/\/$/, ""), work, tar
 Deno.removeSync(work, { recursive: true });
 const script = shellLauncher(ROOT.replace(/\/$/, ""));
 
-export const PERMISSIONS = ["--allow-net", "--allow-read"];
+export const FLAGS = runFlags(ROOT);
 export const FILES = { "main.js": "// begins here\n", "chunk-A.js": "x".repeat(300_000) };
 
 export const LAUNCHERS = [
   {
     name: "C",
-    make: (of: Runtime, what: Program) => singleFile(compiled, of, what, PERMISSIONS),
+    make: (of: Runtime, what: Program) => singleFile(compiled, of, what, FLAGS),
   },
   {
     name: "shell",
-    make: (of: Runtime, what: Program) => shellFile(script, of, what, PERMISSIONS),
+    make: (of: Runtime, what: Program) => shellFile(script, of, what, FLAGS),
   },
 ] as const;
 
