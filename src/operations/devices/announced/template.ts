@@ -19,7 +19,7 @@ import {
   type Term,
   UNRECOGNISED,
 } from "./template_terms.ts";
-import { isSymbol, type Token, tokensOf } from "./template_tokens.ts";
+import { isSymbol, type TemplateToken, tokensOf } from "./template_tokens.ts";
 
 /** This leaves room for a table of some hundred words. */
 export const LONGEST_TEMPLATE = 8192;
@@ -50,7 +50,7 @@ export function recognise(template: string): Formula | undefined {
   }
 }
 
-function unknownFormula(tokens: readonly Token[]): Formula | undefined {
+function unknownFormula(tokens: readonly TemplateToken[]): Formula | undefined {
   if (tokens.some((token) => CLOCKS.some((name) => isSymbol(token, name)))) return undefined;
   const paths = tokens.flatMap((it) => it.kind === "source" ? [pathOfSource(it.source)] : []);
   const distinct = new Set(paths.map((path) => JSON.stringify(path)));
@@ -63,7 +63,7 @@ class Parser {
   #depth = 0;
   #variable?: { readonly name: string; readonly term: Term };
 
-  constructor(private readonly tokens: readonly Token[]) {}
+  constructor(private readonly tokens: readonly TemplateToken[]) {}
 
   template(): Term {
     if (this.#takes("{%", "set")) {

@@ -4,7 +4,7 @@ import {
   type Constant,
   constantOf,
   encloses,
-  type Reading,
+  type ReadingTerm,
   refuse,
   type Term,
 } from "./template_terms.ts";
@@ -38,7 +38,7 @@ function numberIn(term: Term): number {
   return typeof value === "number" ? value : refuse();
 }
 
-function asNumber(term: Term, change: Reading["change"]): Reading {
+function asNumber(term: Term, change: ReadingTerm["change"]): ReadingTerm {
   if (term.kind !== "reading" || term.type === "words") refuse();
   const isKept = term.change === "other" || term.change === "int" && change === "float";
   const { linear = UNSCALED } = term;
@@ -75,12 +75,13 @@ function isPrecision(digits: number): boolean {
   return Number.isInteger(digits) && digits >= 0 && digits <= 20;
 }
 
-function defaulted(term: Reading, [fallback, replacesFalse]: readonly Constant[]): Reading {
+function defaulted(term: ReadingTerm, [fallback, replacesFalse]: readonly Constant[]): ReadingTerm {
   const reading = { ...term, hasDefault: true };
   if (!replacesFalse?.value) return reading;
   // The default also replaces a reading of 0, so it must not be another number.
   if (fallback.value === 0) return { ...reading, change: "other" };
-  return fallback.value === "" ? { ...reading, type: "words", change: "other" } : refuse();
+  if (fallback.value !== "" || term.linear) refuse();
+  return { ...reading, type: "words", change: "other" };
 }
 
 /** @param terms the filter's arguments, without a named `default` */

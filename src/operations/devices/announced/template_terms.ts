@@ -10,11 +10,11 @@ import type { Source } from "./template_tokens.ts";
 export interface Constant {
   readonly kind: "constant";
   readonly value: PayloadValue | null;
-  /** How Jinja prints it. Only whole numbers that are written as such have one. */
+  /** How Jinja prints it. A number has this only if it is written as a whole number. */
   readonly word?: string;
 }
 
-export interface Reading extends Source {
+export interface ReadingTerm extends Source {
   readonly kind: "reading";
   /** Its type in Python. The text of `words` need not be the number that the raw value is. */
   readonly type: "json" | "text" | "number" | "words";
@@ -24,7 +24,7 @@ export interface Reading extends Source {
   readonly linear?: { readonly scale: number; readonly offset: number };
 }
 
-interface Condition extends Source {
+interface ConditionTerm extends Source {
   readonly kind: "condition";
   readonly test: RawTest;
   readonly isNegated: boolean;
@@ -32,8 +32,8 @@ interface Condition extends Source {
 
 export type Term =
   | Constant
-  | Reading
-  | Condition
+  | ReadingTerm
+  | ConditionTerm
   | { readonly kind: "list"; readonly items: readonly Constant[] }
   | { readonly kind: "dict"; readonly entries: readonly (readonly [Constant, Constant])[] }
   | Source & { readonly kind: "formula"; readonly formula: Formula };
@@ -64,7 +64,6 @@ export function encloses(outer: Source, inner: Source): boolean {
 
 export function formulaOf(term: Term): Formula {
   if (term.kind === "formula") return term.formula;
-  if (term.kind === "condition") return choiceOf(term, "True", "False");
   if (term.kind !== "reading") refuse();
   const path = pathOfSource(term);
   if (term.linear === undefined) return { form: "raw", path };
@@ -73,15 +72,15 @@ export function formulaOf(term: Term): Formula {
   return isUsable ? { form: "number", path, scale, offset: offset || 0 } : refuse();
 }
 
-function condition(source: Source, test: RawTest, isNegated = false): Condition {
+function condition(source: Source, test: RawTest, isNegated = false): ConditionTerm {
   return { ...source, kind: "condition", test, isNegated };
 }
 
-function unchanged(term: Term): Reading {
+function unchanged(term: Term): ReadingTerm {
   return term.kind === "reading" && term.change === "none" ? term : refuse();
 }
 
-function truthOf(term: Term): Condition {
+function truthOf(term: Term): ConditionTerm {
   if (term.kind === "condition") return term;
   const reading = unchanged(term);
   return reading.isText
@@ -103,11 +102,13 @@ export function defined(term: Term): Term {
 export function both(left: Term, right: Term): Term {
   const [guard, truth] = [truthOf(left), truthOf(right)];
   if (guard.test.is !== "defined" || guard.isNegated || !encloses(guard, truth)) refuse();
+  // A bare word is a raw value, although it leaves `value_json` undefined.
+  if (!guard.isText && truth.steps.length === 0) refuse();
   return truth.test.is === "defined" && truth.isNegated ? refuse() : truth;
 }
 
 /** Returns the raw values that Python finds equal to the constant. */
-function equalsOf(reading: Reading, { value }: Constant): PayloadValue[] {
+function equalsOf(reading: ReadingTerm, { value }: Constant): PayloadValue[] {
   if (value === null) return [];
   if (typeof value !== "string") {
     if (reading.isText) refuse();
@@ -152,7 +153,7 @@ export function compared(left: Term, operator: string, right: Term): Term {
     : negated(above(term, isStrict ? ">=" : ">", constant));
 }
 
-function choiceOf(truth: Condition, ifTrue: string, ifFalse: string): Formula {
+function choiceOf(truth: ConditionTerm, ifTrue: string, ifFalse: string): Formula {
   // No raw value says whether its payload was JSON.
   if (truth.test.is === "defined" && truth.steps.length === 0) refuse();
   const [yes, no] = truth.isNegated ? [ifFalse, ifTrue] : [ifTrue, ifFalse];
@@ -176,7 +177,7 @@ export function chosen(test: Term, ifTrue: Term, ifFalse: Term): Term {
 }
 
 /** A table of words could not tell the key "1" from the key 1, where JSON may have either. */
-function isWordKey(key: Reading, text: string): boolean {
+function isWordKey(key: ReadingTerm, text: string): boolean {
   const [raw] = equalsOf(unchanged(key), { kind: "constant", value: text });
   return key.isText || bareValueOf(text) === raw;
 }
@@ -188,6 +189,7 @@ export function lookedUp(dict: Term, key: Term): Term {
     if (value === null) continue;
     // In Python the keys True and 1 are one key.
     if (typeof value === "boolean") refuse();
+    if (key.change === "int" && !Number.isInteger(value)) refuse();
     if (typeof value === "number" ? key.type === "text" : !isWordKey(key, value)) refuse();
     words.set(String(value), wordOf(word));
   }

@@ -10,7 +10,7 @@ export interface Source {
   readonly hasDefault: boolean;
 }
 
-export type Token =
+export type TemplateToken =
   /** A symbol is a name, an operator or a delimiter. Text stands outside the delimiters. */
   | { readonly kind: "symbol" | "number" | "string" | "text"; readonly text: string }
   | { readonly kind: "source"; readonly source: Source; readonly text?: undefined };
@@ -30,13 +30,13 @@ const DICT_ATTRIBUTE =
 const SUBSCRIPT = /^(\[ <(string|number)> \]|\. <number>)/;
 const GET = /^\. get \( <string>( , (<string>|(- )?<number>|\{ \}|[Nn]one|[Tt]rue|[Ff]alse))? \)/;
 
-export function isSymbol(token: Token | undefined, text: string): boolean {
+export function isSymbol(token: TemplateToken | undefined, text: string): boolean {
   return token?.kind === "symbol" && token.text === text;
 }
 
 /** Returns undefined if something is unclosed, or if a path ends in a method of a dict. */
-export function tokensOf(template: string): Token[] | undefined {
-  const tokens: Token[] = [];
+export function tokensOf(template: string): TemplateToken[] | undefined {
+  const tokens: TemplateToken[] = [];
   for (let at: number | undefined = 0; at !== undefined;) {
     const opening = matchAt(OPENING, template, at);
     const text = template.slice(at, opening?.index).trim();
@@ -60,7 +60,7 @@ function matchAt(pattern: RegExp, text: string, at: number): RegExpExecArray | n
 }
 
 /** Adds the tokens up to the closing delimiter, and returns the position after it. */
-function readTag(template: string, at: number, tokens: Token[]): number | undefined {
+function readTag(template: string, at: number, tokens: TemplateToken[]): number | undefined {
   for (let openBraces = 0;;) {
     const closing = openBraces === 0 && matchAt(CLOSING, template, at);
     if (closing) {
@@ -81,8 +81,8 @@ function readTag(template: string, at: number, tokens: Token[]): number | undefi
   }
 }
 
-function withSources(tokens: readonly Token[]): Token[] | undefined {
-  const joined: Token[] = [];
+function withSources(tokens: readonly TemplateToken[]): TemplateToken[] | undefined {
+  const joined: TemplateToken[] = [];
   for (let at = 0; at < tokens.length;) {
     const token = tokens[at++];
     const isText = isSymbol(token, "value");
@@ -103,7 +103,7 @@ function withSources(tokens: readonly Token[]): Token[] | undefined {
 }
 
 /** Reads `.a`, `.0`, `['a']`, `[0]`, `.get('a')` or `.get('a', 0)`. The length counts tokens. */
-function stepAt(tokens: readonly Token[], at: number) {
+function stepAt(tokens: readonly TemplateToken[], at: number) {
   const ahead = tokens.slice(at, at + 8);
   const shape = ahead.map(({ kind, text }) => kind === "symbol" ? text : `<${kind}>`).join(" ");
   const [, key, , argument] = ahead.map(({ text }) => text!);
