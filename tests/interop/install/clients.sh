@@ -1,8 +1,9 @@
 #!/bin/sh
 # Puts the unmodified clients in place that the interop tests drive: Debian's mosquitto-clients,
 # mosquitto (for mosquitto_passwd, and as a reader of our password files), python3-paho-mqtt,
-# python3-pika, openssl, sqlite3, curl, strace and iproute2, npm's mqtt and amqplib below .interop/. What is there is
-# left alone; what cannot be installed is an error, never a reason to test less.
+# python3-pika, python3-jinja2, openssl, sqlite3, curl, strace and iproute2, npm's mqtt and amqplib
+# below .interop/. What is there is left alone; what cannot be installed is an error, never a reason
+# to test less.
 set -eu
 cd "$(dirname "$0")/../../.."
 
@@ -10,7 +11,7 @@ MQTTJS=5.16.0
 AMQPLIB=2.3.1
 
 tests/support/debian_packages.sh mosquitto-clients mosquitto openssl sqlite3 curl strace iproute2 \
-  python3-paho-mqtt python3-pika
+  python3-paho-mqtt python3-pika python3-jinja2
 
 version() {
   node -p "require('./.interop/node_modules/$1/package.json').version" 2>/dev/null || true
