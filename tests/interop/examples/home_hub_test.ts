@@ -7,11 +7,11 @@ import { fileURLToPath } from "node:url";
 import { published, subscribed, taken, takenAll } from "../../support/clients.ts";
 import { text } from "../../support/house.ts";
 import { type ConnectOptions, encodePublish, join } from "../../support/mqtt_bytes.ts";
-import { sleep, within } from "../../support/wait.ts";
+import { sleep } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Browser } from "../browser.ts";
-import { TextLineStream } from "../lines.ts";
 import { PASSWORD, Started } from "./started.ts";
+import { WITH_DISCOVERY, Zigbee2Mqtt } from "./zigbee2mqtt.ts";
 
 const INTEROP = fileURLToPath(new URL("../../../.interop/", import.meta.url));
 const PLAIN = { qos: 0 };
@@ -41,19 +41,18 @@ function refusals(hub: Started): string[] {
 
 Deno.test("Zigbee2MQTT itself starts with 60 devices, and all that it retains is found", async () => {
   await using hub = await started();
-  await using zigbee = new Deno.Command(`${INTEROP}zigbee2mqtt/node/bin/node`, {
-    args: [
-      fileURLToPath(new URL("zigbee2mqtt.mjs", import.meta.url)),
-      `${INTEROP}zigbee2mqtt/node_modules/zigbee2mqtt/package.json`,
-      ...[String(hub.port(1883)), "devices", PASSWORD, "60"],
-    ],
-    env: { ZIGBEE2MQTT_DATA: hub.directory },
-    stdout: "piped",
-  }).spawn();
-  const lines = zigbee.stdout.pipeThrough(new TextDecoderStream()).pipeThrough(new TextLineStream())
-    .getReader();
-  const { value } = await within("Zigbee2MQTT to start", lines.read(), 120_000);
-  const sent = new Map<string, number>(JSON.parse(value!));
+  const models = ["LCT015", "lumi.weather", "SML001", "TRVZB", "lumi.plug.maeu01"];
+  const mqtt = {
+    server: `mqtt://127.0.0.1:${hub.port(1883)}`,
+    user: "devices",
+    password: PASSWORD,
+  };
+  await using zigbee = await Zigbee2Mqtt.start(
+    hub.directory,
+    { mqtt, ...WITH_DISCOVERY },
+    Array.from({ length: 60 }, (_, i) => ({ name: `d${i}`, model: models[i % models.length] })),
+  );
+  const sent = new Map(zigbee.retained);
   assert.ok(sent.size > 280, `${sent.size} topics`);
   assert.ok(Math.max(...sent.values()) > 263_000);
 
@@ -64,7 +63,6 @@ Deno.test("Zigbee2MQTT itself starts with 60 devices, and all that it retains is
     if (sent.get(topic) === payload.length) sent.delete(topic);
   }
   assert.deepEqual(refusals(hub), []);
-  await lines.cancel();
 });
 
 Deno.test("Zigbee2MQTT's packets: 1,104 entities at once reach a Home Assistant that starts beside it", async () => {
