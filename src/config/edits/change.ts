@@ -10,7 +10,7 @@ export type SavedKeys = Readonly<Record<string, unknown>>;
 
 export type DeviceKeys = SavedKeys & { readonly id: string };
 
-export type FileChange =
+export type SingleChange =
   | { readonly change: "add-route"; readonly route: SavedKeys }
   | { readonly change: "remove-route"; readonly table: string; readonly filter: string }
   /** `table` may also name a rollup. */
@@ -30,6 +30,19 @@ export type FileChange =
   /** It changes only the keys that it names. */
   | { readonly change: "set-device"; readonly device: DeviceKeys }
   | { readonly change: "remove-device"; readonly device: DeviceKeys };
+
+export type FileChange =
+  | SingleChange
+  /** They are made in their order, all or none. */
+  | { readonly change: "several"; readonly changes: readonly SingleChange[] };
+
+export function partsOf<Change extends EditsChange>(
+  change: Change,
+): readonly (SingleChange | Exclude<Change, { change: "several" }>)[] {
+  return change.change === "several"
+    ? change.changes
+    : [change as Exclude<Change, { change: "several" }>];
+}
 
 export type EditsChange =
   | FileChange
@@ -69,6 +82,8 @@ export interface RetainedOutcome {
 }
 
 export interface EditsStore {
+  /** The settings as the files have them. They lack a removed table, which runs until a restart. */
+  readonly written: Settings;
   /** Returns undefined if no edits file is configured. */
   list(): object | undefined;
   /**

@@ -3,7 +3,13 @@ import { isDeepStrictEqual } from "node:util";
 import { type Document, isCollection, isMap, isScalar, Pair, Scalar, YAMLMap, YAMLSeq } from "yaml";
 import type { Steps } from "../../platform/async/steps.ts";
 import { rulesIn, type Settings } from "../settings.ts";
-import { ChangeRefused, type FileChange, writtenKeys } from "./change.ts";
+import {
+  ChangeRefused,
+  type FileChange,
+  partsOf,
+  type SingleChange,
+  writtenKeys,
+} from "./change.ts";
 import { withComments } from "./comments.ts";
 import { nodeOf, under } from "./nodes.ts";
 import { parsing } from "./parsing.ts";
@@ -19,6 +25,7 @@ class EditsDocument {
   readonly #document: Document;
   readonly #root: YAMLMap;
   readonly #unchanged: string;
+  readonly #entries: Partial<Record<EntryList, SavedEntries>> = {};
 
   /** @param settings the valid configuration that was loaded with `written` as its edits file */
   static *read(written: string, settings: Settings): Steps<EditsDocument> {
@@ -46,7 +53,11 @@ class EditsDocument {
   }
 
   entries(key: EntryList): SavedEntries {
-    return new SavedEntries(key, under(this.#root, key, YAMLSeq), this.settings);
+    return this.#entries[key] ??= new SavedEntries(
+      key,
+      under(this.#root, key, YAMLSeq),
+      this.settings,
+    );
   }
 
   /** @param other a document whose comments are kept too */
@@ -81,17 +92,20 @@ class EditsDocument {
  */
 export function* rewritten(text: string, settings: Settings, change: FileChange): Steps<string> {
   const document = yield* EditsDocument.read(text, settings);
+  for (const each of partsOf(change)) yield make(each, document, settings);
+  return yield* document.text();
+}
+
+function make(change: SingleChange, document: EditsDocument, settings: Settings): void {
   if ("name" in change) changeRules(document.rules(), settings, change);
   else if (change.change === "add-route") document.routes().add(change.route);
   else if (change.change === "remove-route") document.routes().remove(change.table, change.filter);
   else if (change.change === "set-value") document.entries("values").set(change.value);
   else if (change.change === "remove-value") document.entries("values").remove(change.value);
-  else if (change.change === "set-device") {
-    setDevice(document.entries("devices"), settings, change.device);
-  } else if (change.change === "remove-device") {
+  else if (change.change === "set-device") setDevice(document.entries("devices"), change.device);
+  else if (change.change === "remove-device") {
     removeDevice(document.entries("devices"), change.device);
   } else document.routes().setRetention(change.table, change.retention_period);
-  return yield* document.text();
 }
 
 /**
@@ -125,7 +139,7 @@ export function* withCopy(
 }
 
 /** @throws ChangeRefused if the change adds to a table or rule of the main file */
-export function checkNameIsFree(settings: Settings, change: FileChange): void {
+export function checkNameIsFree(settings: Settings, change: SingleChange): void {
   const [noun, name, blocks] = change.change === "add-route"
     ? ["table", String(change.route.table), routesTo(settings, String(change.route.table))]
     : change.change === "add-rule"
@@ -142,15 +156,15 @@ export function checkNameIsFree(settings: Settings, change: FileChange): void {
 function changeRules(
   rules: YAMLMap,
   settings: Settings,
-  change: Extract<FileChange, { name: string }>,
+  change: Extract<SingleChange, { name: string }>,
 ): void {
   const { name } = change;
   const saved = rulesIn(settings).find((rule) => rule.name === name && isSaved(settings, rule));
   if (change.change === "add-rule") {
     const rule = nodeOf(change.rule);
-    if (saved === undefined) return rules.add(new Pair(nodeOf(name), rule));
+    if (!rules.has(name)) return rules.add(new Pair(nodeOf(name), rule));
     // A request is repeated if its answer was lost.
-    if (isDeepStrictEqual(writtenKeys(saved), rule.toJSON())) return;
+    if (saved && isDeepStrictEqual(writtenKeys(saved), rule.toJSON())) return;
     throw new ChangeRefused("conflict", `a rule ${name} is saved already; choose another name`);
   }
   if (saved === undefined) throw new ChangeRefused("not_found", `no rule ${name} is saved`);

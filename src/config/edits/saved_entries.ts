@@ -5,7 +5,7 @@ import { subjectOfBlock, subjectOfEntry } from "../resolve/values.ts";
 import type { Block, Settings } from "../settings.ts";
 import { ChangeRefused, type DeviceKeys, keysAsJson, type SavedKeys } from "./change.ts";
 import { nodeOf } from "./nodes.ts";
-import { type EntryList, isSaved, savedEntries } from "./saved.ts";
+import { type EntryList, isSaved } from "./saved.ts";
 
 /** Two entries with the same subject are about the same value or device. */
 interface EntryKind {
@@ -26,30 +26,35 @@ const KINDS: Readonly<Record<EntryList, EntryKind>> = {
 export class SavedEntries {
   readonly #entries: YAMLMap[];
   readonly #kind: EntryKind;
+  /** One for each entry. */
+  readonly #subjects: unknown[];
+  /** The saved entries and those of the main file, by their subjects. */
+  readonly #saved = new Map<unknown, SavedKeys>();
+  readonly #own = new Map<unknown, Block>();
 
-  constructor(private readonly key: EntryList, list: YAMLSeq, private readonly settings: Settings) {
+  constructor(key: EntryList, list: YAMLSeq, settings: Settings) {
     this.#entries = list.items as YAMLMap[];
-    this.#kind = KINDS[key];
-  }
-
-  #subjects(): unknown[] {
-    return this.#entries.map((each) => this.#kind.subjectOf(each.toJSON()));
+    const kind = this.#kind = KINDS[key];
+    this.#subjects = this.#entries.map((each) => kind.subjectOf(each.toJSON()));
+    for (const block of settings.list(key)) {
+      if (isSaved(settings, block)) this.#saved.set(kind.subjectOfBlock(block), keysAsJson(block));
+      else this.#own.set(kind.subjectOfBlock(block), block);
+    }
   }
 
   #placeOf(entry: SavedKeys): number {
-    return this.#subjects().indexOf(this.#kind.subjectOf(entry));
+    return this.#subjects.indexOf(this.#kind.subjectOf(entry));
   }
 
-  has(entry: SavedKeys): boolean {
-    return this.#placeOf(entry) >= 0;
+  /** Returns the saved entry with the same subject. */
+  get(entry: SavedKeys): SavedKeys | undefined {
+    return this.#saved.get(this.#kind.subjectOf(entry));
   }
 
   /** @throws ChangeRefused if the main file has an entry with the same subject, which would win */
   checkIsFree(entry: SavedKeys): void {
-    const { noun, subjectOf, subjectOfBlock } = this.#kind;
-    const own = this.settings.list(this.key).find((block) =>
-      !isSaved(this.settings, block) && subjectOfBlock(block) === subjectOf(entry)
-    );
+    const { noun, subjectOf } = this.#kind;
+    const own = this.#own.get(subjectOf(entry));
     if (own === undefined) return;
     throw new ChangeRefused(
       "conflict",
@@ -60,8 +65,11 @@ export class SavedEntries {
   /** @throws ChangeRefused */
   set(entry: SavedKeys): void {
     this.checkIsFree(entry);
-    const place = this.#placeOf(entry);
-    this.#entries[place < 0 ? this.#entries.length : place] = nodeOf(entry) as YAMLMap;
+    const subject = this.#kind.subjectOf(entry);
+    const found = this.#placeOf(entry);
+    const place = found < 0 ? this.#subjects.push(subject) - 1 : found;
+    this.#entries[place] = nodeOf(entry) as YAMLMap;
+    this.#saved.set(subject, entry);
   }
 
   /** @throws ChangeRefused */
@@ -71,13 +79,17 @@ export class SavedEntries {
       throw new ChangeRefused("not_found", `no description of this ${this.#kind.noun} is saved`);
     }
     this.#entries.splice(place, 1);
+    this.#saved.delete(this.#subjects.splice(place, 1)[0]);
   }
 
   /** Adds the entries of a lost file. One that was saved since then stays. */
   addAll(lost: SavedEntries): void {
-    const known = new Set(this.#subjects());
-    const subjects = lost.#subjects();
-    this.#entries.push(...lost.#entries.filter((_, i) => !known.has(subjects[i])));
+    const known = new Set(this.#subjects);
+    for (const [i, subject] of lost.#subjects.entries()) {
+      if (known.has(subject)) continue;
+      this.#entries.push(lost.#entries[i]);
+      this.#subjects.push(subject);
+    }
   }
 }
 
@@ -92,10 +104,10 @@ function isUnset([key, value]: [string, unknown]): boolean {
  * is removed.
  * @throws ChangeRefused
  */
-export function setDevice(saved: SavedEntries, settings: Settings, change: DeviceKeys): void {
+export function setDevice(saved: SavedEntries, change: DeviceKeys): void {
   const { id } = change;
-  const old = savedEntries(settings, "devices").find((block) => idOfDevice(block) === id);
-  const keys = Object.entries({ id, ...old && keysAsJson(old), ...change as SavedKeys })
+  const old = saved.get(change);
+  const keys = Object.entries({ id, ...old, ...change as SavedKeys })
     .filter((pair) => !isUnset(pair));
   saved.checkIsFree(change);
   if (keys.length > 1) saved.set(Object.fromEntries(keys));
@@ -107,6 +119,6 @@ export function setDevice(saved: SavedEntries, settings: Settings, change: Devic
  * @throws ChangeRefused
  */
 export function removeDevice(saved: SavedEntries, device: DeviceKeys): void {
-  if (!saved.has(device)) saved.checkIsFree(device);
+  if (!saved.get(device)) saved.checkIsFree(device);
   saved.remove(device);
 }

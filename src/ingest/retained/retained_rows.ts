@@ -46,8 +46,8 @@ interface MissingMessage {
 
 /** Says which rules in force also get the messages that get no row. */
 interface SavedPart {
-  /** That of a saved route, whose messages go to all rules. */
-  readonly filter?: string;
+  /** Those of the saved routes, whose messages go to all rules. */
+  readonly filters: readonly string[];
   /** The name of a replaced rule, which does not read the table again if its condition is the same. */
   readonly rule?: string;
 }
@@ -172,7 +172,7 @@ export class RetainedRows {
       }
       const fits = fitting.has(topic);
       if (fill.liveTopics.has(topic)) continue;
-      const isForAll = fits || saved.filter !== undefined && matches(saved.filter, topic);
+      const isForAll = fits || saved.filters.some((filter) => matches(filter, topic));
       if (isForAll || saved.rule !== undefined) {
         const rows = () => ingest.unstoredRowsOf(message, table);
         ingest.watcher?.takeRetained(name, rows, isForAll ? undefined : saved.rule);

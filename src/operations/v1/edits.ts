@@ -1,5 +1,11 @@
 /** The route `edits`, which lists and changes what the page has saved. */
-import { ChangeRefused, type EditsChange, type EditsStore } from "../../config/edits/change.ts";
+import {
+  ChangeRefused,
+  type EditsChange,
+  type EditsStore,
+  type SingleChange,
+} from "../../config/edits/change.ts";
+import { LARGEST_EDITS_BYTES } from "../../config/edits/join.ts";
 import { EDITS_KEY } from "../../config/edits/saved.ts";
 import { failureResponse, HttpError, jsonResponse } from "../../listeners/http/message.ts";
 import type { Actions } from "../actions.ts";
@@ -8,6 +14,9 @@ import { isObject } from "../../platform/json_object.ts";
 import { jsonBodyOf } from "./actions.ts";
 
 const LARGEST_CHANGE_BYTES = 64 * 1024;
+
+/** Several changes may fill the whole file, and JSON is longer than YAML. */
+const LARGEST_BODY_BYTES = 2 * LARGEST_EDITS_BYTES;
 
 const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
   "add-route": ["route"],
@@ -20,6 +29,7 @@ const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
   "remove-value": ["value"],
   "set-device": ["device"],
   "remove-device": ["device"],
+  several: ["changes"],
   "put-back": [],
   "discard-copy": [],
   "delete-table": ["table"],
@@ -28,7 +38,9 @@ const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
 /** The other keys of a change hold texts. */
 const OBJECTS = ["route", "rule", "was", "value", "device"];
 
-const WITH_RETAINED = ["add-route", "add-rule", "replace-rule", "put-back"];
+const WITH_RETAINED = ["add-route", "add-rule", "replace-rule", "put-back", "several"];
+
+const ONLY_ALONE = ["replace-rule", "several", "put-back", "discard-copy", "delete-table"];
 
 const STATUS = { invalid: 400, not_found: 404, conflict: 409, deletes_rows: 409, not_stored: 503 };
 
@@ -53,7 +65,7 @@ export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRo
         : gate.run(request, operator, async (logged) => {
           try {
             const { delete_rows, retained = false, ...body } =
-              await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
+              await jsonBodyOf(request, LARGEST_BODY_BYTES) ?? {};
             const change = changeIn(body);
             describe(change, logged);
             if (retained !== false) {
@@ -78,6 +90,10 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
   if (keys === undefined) {
     const names = Object.keys(KEYS).join(", ");
     throw new ChangeRefused("invalid", `the body is a JSON object whose change is one of ${names}`);
+  }
+  if (body.change === "several") return severalIn(body);
+  if (JSON.stringify(body).length > LARGEST_CHANGE_BYTES) {
+    throw new HttpError(413, `one change has at most ${LARGEST_CHANGE_BYTES} bytes`);
   }
   const fits = (key: string) =>
     OBJECTS.includes(key) ? isObject(body[key]) : typeof body[key] === "string";
@@ -106,6 +122,19 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
   return change;
 }
 
+function severalIn(
+  { change: _, changes, ...others }: Readonly<Record<string, unknown>>,
+): EditsChange {
+  const isPart = (each: unknown) => isObject(each) && !ONLY_ALONE.includes(each.change as string);
+  if (!Array.isArray(changes) || !changes.every(isPart) || Object.keys(others).length > 0) {
+    throw new ChangeRefused(
+      "invalid",
+      `several takes changes as a list of objects, without ${ONLY_ALONE.join(", ")}`,
+    );
+  }
+  return { change: "several", changes: changes.map(changeIn) as SingleChange[] };
+}
+
 function checkRetained({ change }: EditsChange, retained: unknown): void {
   if (retained === true && WITH_RETAINED.includes(change)) return;
   throw new ChangeRefused("invalid", `retained is true or false, for ${WITH_RETAINED.join(", ")}`);
@@ -115,6 +144,19 @@ function checkRetained({ change }: EditsChange, retained: unknown): void {
 function describe(change: EditsChange, logged: Record<string, string | number>): void {
   for (const [key, value] of Object.entries(change)) {
     if (typeof value === "string") logged[key] = value;
+  }
+  if (change.change === "several") {
+    const parts = change.changes.map((each) => {
+      const fields = {};
+      describe(each, fields);
+      return fields;
+    });
+    const isEntry = (fields: object) => "value" in fields || "device" in fields;
+    const { entries = [], others = [] } = Object.groupBy(
+      parts,
+      (it) => isEntry(it) ? "entries" : "others",
+    );
+    Object.assign(logged, { changes: JSON.stringify(others), entries: entries.length });
   }
   if ("route" in change) {
     Object.assign(logged, { table: change.route.table, filter: change.route.filter });

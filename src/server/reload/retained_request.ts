@@ -1,4 +1,4 @@
-import type { EditsChange, RetainedOutcome } from "../../config/edits/change.ts";
+import { type EditsChange, partsOf, type RetainedOutcome } from "../../config/edits/change.ts";
 import { RetainedNotes } from "../../ingest/retained/notes.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
@@ -25,9 +25,14 @@ export class RetainedRequest {
   /** This step must run after the step for tables. */
   readonly prepare: Prepare = (_now, { ingest }) => {
     const { change, parts } = this;
-    const keys = "route" in change ? change.route : "rule" in change ? change.rule : undefined;
+    const named = new Set(
+      partsOf(change).flatMap((each) =>
+        "route" in each ? [each.route] : "rule" in each ? [each.rule] : []
+      )
+        .map(({ table }) => `${table}`.toLowerCase()),
+    );
     const tables = this.#tables = (ingest?.savedTables ?? []).filter((name) =>
-      keys === undefined || name.toLowerCase() === `${keys.table}`.toLowerCase()
+      change.change === "put-back" || named.has(name.toLowerCase())
     );
     // The note precedes the file, so that a saved rule judges the messages even after a kill.
     const note = (table: string) =>
@@ -52,7 +57,7 @@ export class RetainedRequest {
   async #storeAll(outcome: RetainedOutcome): Promise<void> {
     const { change, log } = this;
     const saved = {
-      filter: "route" in change ? `${change.route.filter}` : undefined,
+      filters: partsOf(change).flatMap((each) => "route" in each ? `${each.route.filter}` : []),
       rule: change.change === "replace-rule" ? change.name : undefined,
     };
     for (const table of this.#tables) {

@@ -3,7 +3,14 @@
  * was last loaded, and no password file, certificate or bridge is touched.
  */
 import { isDeepStrictEqual } from "node:util";
-import { ChangeRefused, failure, type FileChange, NO_COPY } from "../../config/edits/change.ts";
+import {
+  ChangeRefused,
+  failure,
+  type FileChange,
+  NO_COPY,
+  partsOf,
+  type SingleChange,
+} from "../../config/edits/change.ts";
 import { LARGEST_EDITS_BYTES, readEdits } from "../../config/edits/join.ts";
 import { withoutMark } from "../../config/edits/missing.ts";
 import { checkNameIsFree, rewritten, withCopy } from "../../config/edits/rewrite.ts";
@@ -108,7 +115,7 @@ async function changedFile(
       `${file} was changed by hand, and is invalid: ${fault.placedText}`).settings;
   const text = new TextDecoder().decode(old);
   const encode = (text: string) => new TextEncoder().encode(text);
-  let changes: FileChange[];
+  let changes: SingleChange[];
   let bytes: Uint8Array;
   if (change.change === "put-back") {
     const lost = copy?.waitingBeside(text);
@@ -122,9 +129,9 @@ async function changedFile(
       await inSlices(withCopy(withoutMark(text), before, withoutMark(lost.text), ofCopy)),
     );
   } else {
-    checkMemoryFor(old.length);
-    changes = [change];
-    checkNameIsFree(before, change);
+    checkMemoryFor(old.length + (change.change === "several" ? JSON.stringify(change).length : 0));
+    changes = withoutRepeats(partsOf(change));
+    for (const each of changes) checkNameIsFree(before, each);
     const changed = await inSlices(rewritten(text, before, change));
     bytes = encode(copy?.marked(text, changed) ?? changed);
   }
@@ -153,13 +160,23 @@ async function changedFile(
   return { bytes, now, changes };
 }
 
+/** The checks of a change go by its table or its rule, so one change of each kind stands for all of them. */
+function withoutRepeats(changes: readonly SingleChange[]): SingleChange[] {
+  const keyOf = (each: SingleChange) =>
+    `${each.change} ${"name" in each ? each.name : tableOf(each)}`;
+  return [...new Map(changes.map((each) => [keyOf(each), each])).values()];
+}
+
+const tableOf = (change: SingleChange) =>
+  "route" in change ? change.route.table : "table" in change && change.table;
+
 function checkMemoryFor(fileBytes: number): void {
   if (memory.hasRoom(MEMORY_FACTOR * fileBytes)) return;
   throw new ChangeRefused("not_stored", "the broker is short of memory; try again later");
 }
 
 /** Returns what a copy adds, with the names alone, for the checks that a save of each would get. */
-function additionsOf({ tables, rules }: Record<"tables" | "rules", string[]>): FileChange[] {
+function additionsOf({ tables, rules }: Record<"tables" | "rules", string[]>): SingleChange[] {
   return [
     ...tables.map((table) => ({ change: "add-route", route: { table } } as const)),
     ...rules.map((name) => ({ change: "add-rule", name, rule: {} } as const)),
@@ -198,7 +215,7 @@ function inTermsOfForm(change: SavedChange, faults: readonly ConfigurationFault[
   const rules = new Set(
     faults.flatMap(({ key = "" }) => /^alerts\.rules\.(\S+)\.\w+$/.exec(key)?.[1] ?? []),
   );
-  if (change.change === "remove-route" && rules.size > 0) {
+  if (partsOf(change).every((each) => each.change.startsWith("remove-")) && rules.size > 0) {
     return `the route is still needed, so first remove these alerts: ${[...rules].join(", ")}`;
   }
   return faults.slice(0, 3).map(({ text }) =>
@@ -242,8 +259,8 @@ function periodText(ms: number): string {
 }
 
 /** Only the removal of a table may wait for a restart. Whatever else is saved works at once. */
-function checkIsInForce(change: FileChange, written: Settings, inForce: Settings): void {
-  const table = "route" in change ? change.route.table : "table" in change && change.table;
+function checkIsInForce(change: SingleChange, written: Settings, inForce: Settings): void {
+  const table = tableOf(change);
   const changed = "name" in change
     ? rulesIn(written).filter(({ name }) => name === change.name)
     : routesIn(written).filter((route) =>
