@@ -102,7 +102,7 @@ export function routesOf(
     devices ??= import("./devices/devices_route.ts").then(async ({ DevicesRoute }) => {
       // Loading the code and first running it would together hold up publishers for too long.
       await sleep(2);
-      return new DevicesRoute(dashboard, actions, deps.settings);
+      return new DevicesRoute(dashboard, actions, deps.settings, deps.edits);
     });
   const ofTables = (route: "table" | "data"): HttpRoute["answer"] => async (call) => {
     const response = await (await tableRoutes())[route](call);
@@ -175,6 +175,7 @@ export function routesOf(
     listing("config", ({ request: { query } }) => new ConfigRoute(deps.settings()).answer(query)),
     listing("consumers", () => consumers(broker.channels)),
     listing("devices", async (call) => (await devicesRoute()).answer(call)),
+    listing("devices/history", async (call) => (await devicesRoute()).offer(call)),
     listing("groups", () => jsonResponse(200, groups(broker))),
     ["/v1/operations/data", data],
     ["/v1/operations/edits", editsRoute(deps.edits, actions)],

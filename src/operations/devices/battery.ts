@@ -1,6 +1,7 @@
 /** Finds a device's battery among its values. */
-import { shownNumber, type ValueDescription } from "../../topics/descriptions.ts";
-import { isStateValue, numberOf } from "../topics/values.ts";
+import { rawNumber, shownNumber, type ValueDescription } from "../../topics/descriptions.ts";
+import { isStateValue, numberOf, type PayloadValue } from "../topics/values.ts";
+import type { UsualCondition } from "./history/conditions.ts";
 import type { LastValue } from "./source.ts";
 
 const LOW_PERCENT = 10;
@@ -51,4 +52,29 @@ export function batteryOf(
   }
   if (hasNone) percent = null;
   return { percent, isLow: isFlagged || (percent ?? Infinity) < LOW_PERCENT };
+}
+
+/**
+ * Returns the condition of a rule that fires when `batteryOf` finds this value low.
+ * @param raw undefined before the first message
+ */
+export function lowBatteryOf(
+  name: string,
+  raw: PayloadValue | undefined,
+  about: ValueDescription,
+): UsualCondition | undefined {
+  const isWord = typeof raw === "string" && isStateValue(raw);
+  if (WORD.test(name)) {
+    return isWord || raw === undefined ? { key: "equals", value: "low" } : undefined;
+  }
+  if (isWord || NONE.test(name)) return undefined;
+  if (LOW.test(name) || OK.test(name)) {
+    const isLow = LOW.test(name);
+    return { key: "equals", value: raw === undefined || typeof raw === "boolean" ? isLow : +isLow };
+  }
+  const isPercent = about.unit === "%" || raw !== undefined && !isStateValue(raw) &&
+      percentIn(shownNumber(about, numberOf(raw)!), name, about) !== undefined;
+  return LEVEL.test(name) && isPercent
+    ? { key: "below", value: rawNumber(about, LOW_PERCENT) }
+    : undefined;
 }

@@ -1,9 +1,12 @@
 /**
  * The route `devices`, which lists the owner's devices, worst first. It works only while it is asked.
  */
+import { scopesAllow } from "../../auth/scopes.ts";
+import type { EditsStore } from "../../config/edits/change.ts";
+import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import { descriptionsOf } from "../../config/resolve/values.ts";
 import type { Settings } from "../../config/settings.ts";
-import { HttpError, type HttpResponse } from "../../listeners/http/message.ts";
+import { HttpError, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/async/pace.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import { memory } from "../../platform/memory/account.ts";
@@ -14,8 +17,10 @@ import type { OperationsCall } from "../router.ts";
 import { Listing, type Shape, visitAll } from "../v1/listing.ts";
 import { BridgeTopics } from "./bridge_topics.ts";
 import { Days } from "./days.ts";
+import { savedMarks } from "./history/offer.ts";
+import { offerOf } from "./history/request.ts";
 import type { DeviceLine } from "./line.ts";
-import { ListMaker } from "./list_maker.ts";
+import { CONFIG, ListMaker } from "./list_maker.ts";
 import { shownValues, valuesOf } from "./shown_values.ts";
 
 const SHAPE: Shape = {
@@ -51,6 +56,7 @@ export class DevicesRoute {
     private readonly dashboard: Dashboard,
     private readonly gate: Actions,
     private readonly settings: () => Settings,
+    private readonly edits: EditsStore | undefined,
   ) {}
 
   #begin() {
@@ -71,9 +77,10 @@ export class DevicesRoute {
     this.#work = undefined;
   }
 
-  async answer(call: OperationsCall): Promise<HttpResponse> {
+  /** Returns the caller's list, and a test for the lines that its query chooses. */
+  async #choice(call: OperationsCall) {
     const { query } = call.request;
-    const { broker: { context: { clock, timers } }, ingest } = this.dashboard.deps;
+    const { clock, timers } = this.dashboard.deps.broker.context;
     const listing = new Listing<{ line: DeviceLine; name: string; rank: number; order: string }>(
       query,
       SHAPE,
@@ -83,14 +90,41 @@ export class DevicesRoute {
     if (only !== null && only !== "hidden" && !Object.hasOwn(ONLY, only)) {
       throw new HttpError(400, `only is one of ${Object.keys(ONLY).join(", ")}, hidden`);
     }
-    const began = clock.monotonic();
     const work = this.#work ??= this.#begin();
     this.#idle?.cancel();
     this.#idle = timers.after(IDLE_MS, () => this.forget());
-    const { lines, gaps, isOfChannels } = await work.maker.list(call, this.settings());
+    const isChosen = (line: DeviceLine) => {
+      const isWanted = id !== null
+        ? line.id === id
+        : (only === "hidden") === !!line.entry?.hidden && ONLY[only!]?.(line) !== false;
+      return isWanted && listing.matches(line, listing.filters ? topicsOf(line).join(" ") : "");
+    };
+    return { work, listing, isChosen, list: await work.maker.list(call, this.settings()) };
+  }
+
+  /** Answers `devices/history`. */
+  async offer(call: OperationsCall): Promise<HttpResponse> {
+    const { deps, topics } = this.dashboard;
+    const settings = this.edits?.written;
+    if (!settings || !editsFileOf(settings)) throw new HttpError(404, `saving needs ${EDITS_KEY}`);
+    if (call.operator === undefined || !topics || !this.gate.isOnFor(call.operator)) {
+      throw new HttpError(403, "only a login that may save gets this offer");
+    }
+    const { work, list, isChosen } = await this.#choice(call);
+    work.maker.readOn();
+    if (list.lacksMessages) throw new HttpError(503, list.lacksMessages);
+    return jsonResponse(200, await offerOf(list, isChosen, settings, topics, deps));
+  }
+
+  async answer(call: OperationsCall): Promise<HttpResponse> {
+    const { request: { query }, caller } = call;
+    const { deps: { broker: { context: { clock, timers } }, ingest }, topics } = this.dashboard;
+    const began = clock.monotonic();
+    const { work, listing, isChosen, list } = await this.#choice(call);
+    const { lines, gaps, isOfChannels } = list;
     const counts = { reporting: 0, firing: 0, dead: 0, hazard: 0, low_battery: 0, hidden: 0 };
     await visitAll(lines, clock, (line) => {
-      const { name, rank, entry, sources } = line;
+      const { name, rank, entry } = line;
       if (entry?.hidden) counts.hidden++;
       else {
         listing.total++;
@@ -100,20 +134,21 @@ export class DevicesRoute {
           if (ONLY[key](line)) counts[key]++;
         }
       }
-      const isWanted = id !== null
-        ? line.id === id
-        : (only === "hidden") === !!entry?.hidden && ONLY[only!]?.(line) !== false;
-      const topics = listing.filters ? sources.map(({ topic }) => topic).join(" ") : "";
-      if (isWanted && listing.matches(line, topics)) {
-        listing.keep({ line, name, rank, order: orderOf(name) });
-      }
+      if (isChosen(line)) listing.keep({ line, name, rank, order: orderOf(name) });
     });
     const descriptions = descriptionsOf(this.settings());
+    const mayKnow = topics && !list.lacksMessages && scopesAllow(caller?.scopes, CONFIG);
+    const isSaved = mayKnow &&
+      savedMarks(this.edits?.written ?? this.settings(), topics, list.announced);
     const pace = new Pace(clock);
     const shown = [];
     for (const { line } of await listing.rows()) {
-      const values = valuesOf(line, descriptions).slice(0, id ? MOST.valuesOfOne : MOST.values);
-      shown.push({ first: values[0], row: rowOf(line, shownValues(line, values)) });
+      const all = valuesOf(line, descriptions);
+      const named = all.findLastIndex(({ announced }) => announced) + 1;
+      const most = query.has("id") ? Infinity : Math.max(MOST.values, named);
+      const values = all.slice(0, Math.min(most, MOST.valuesOfOne));
+      const row = rowOf(line, shownValues(line, values), isSaved ? isSaved(line) : null);
+      shown.push({ first: values[0], row });
       await pace.yieldIfDue();
     }
     if (query.has("day", "true")) {
@@ -134,8 +169,14 @@ export class DevicesRoute {
   }
 }
 
-function rowOf(line: DeviceLine, values: ReturnType<typeof shownValues>) {
-  const { id, name, state, dead, diedMs, entry, battery, heardMs, sources, alerts } = line;
+/** A device that has not been heard has the topics of its announced values. */
+function topicsOf({ sources, devices }: DeviceLine): string[] {
+  const known = sources.length > 0 ? sources : devices.flatMap(({ values }) => values);
+  return [...new Set(known.map(({ topic }) => topic))];
+}
+
+function rowOf(line: DeviceLine, values: ReturnType<typeof shownValues>, saved: boolean | null) {
+  const { id, name, state, dead, diedMs, entry, battery, heardMs, devices, alerts } = line;
   return {
     id,
     name,
@@ -143,10 +184,12 @@ function rowOf(line: DeviceLine, values: ReturnType<typeof shownValues>) {
     dead,
     dead_since: diedMs === undefined ? null : new Date(diedMs),
     hidden: entry?.hidden ?? false,
+    announced: devices.some(({ name }) => name !== undefined),
+    saved,
     low_battery: battery.isLow,
     battery: battery.percent,
     last_heard: heardMs > -Infinity ? new Date(heardMs) : null,
-    topics: [...new Set(sources.map(({ topic }) => topic))].slice(0, MOST.topics).sort(),
+    topics: topicsOf(line).slice(0, MOST.topics).sort(),
     alerts: alerts.slice(0, MOST.alerts),
     values,
   };

@@ -6,7 +6,7 @@
 import type { Steps } from "../../platform/async/steps.ts";
 import { soundsLikePresence } from "../topics/measurements.ts";
 import { isChannel, isGeneric, isSerial, levelsOf, namingDepth } from "./levels.ts";
-import type { MessageTraits } from "./message.ts";
+import { isStatus, type MessageTraits } from "./message.ts";
 
 /** So many topics of one kind are devices of their own. */
 const FEWEST_ALIKE = 3;
@@ -42,7 +42,7 @@ class TopicPath {
       ? [...all.slice(0, DEEPEST - 1), all.slice(DEEPEST - 1).join("/")]
       : all;
     levels.forEach((level, i) => this.prefixes.push(i ? `${this.prefixes[i]}/${level}` : level));
-    this.isStatus = traits.form === "online" || traits.form === "offline";
+    this.isStatus = isStatus(traits);
     // In `status/pump`, the last level is the device.
     const isNamed = soundsLikePresence(levels.at(-2) ?? "") && !isGeneric(levels.at(-1)!);
     const below = isNamed ? 0 : topic.endsWith("/state/conn") ? 2 : 1;

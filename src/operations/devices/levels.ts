@@ -16,7 +16,7 @@ const COMMAND = /^(cmnd|cmd|commands?|set|get|downlink|requests?|responses?|repl
 
 /** Announcements describe devices, and are none. A bridge may have given them a prefix. */
 const ANNOUNCEMENT =
-  /(^|\/)(homeassistant|tasmota\/discovery|shellies\/announce|zigbee2mqtt\/bridge\/(?!state$)\w+)(\/|$)/;
+  /(^|\/)(homeassistant(\/[^/]*){0,3}\/config$|(tasmota\/discovery|shellies\/announce|zigbee2mqtt\/bridge\/(?!state$)\w+)(\/|$))/;
 
 export const isGeneric = (level: string) => GENERIC.test(level);
 export const isChannel = (level: string) => CHANNEL.test(level);
@@ -32,11 +32,18 @@ function isCommand(levels: readonly string[]): boolean {
     /^[RW]$/.test(levels[0]) && isSerial(levels[1] ?? "");
 }
 
-/** Returns false for commands, announcements and the broker's own topics. */
+/** Returns false for announcements, Sparkplug's commands and the broker's own topics. */
 export function mayBeOfDevice(topic: string): boolean {
   if (/^\$|\/\$SYS\/|(^|\/)spBv1\.0\/STATE\//.test(topic) || ANNOUNCEMENT.test(topic)) return false;
-  const { kind } = readSparkplugTopic(topic);
-  return kind ? kind !== "CMD" : !isCommand(topic.split("/"));
+  return readSparkplugTopic(topic).kind !== "CMD";
+}
+
+/** Also returns false for commands and Home Assistant's topics, which count only if they are announced. */
+export function seemsOfDevice(topic: string): boolean {
+  if (!mayBeOfDevice(topic)) return false;
+  const levels = topic.split("/");
+  return readSparkplugTopic(topic).kind !== undefined ||
+    !levels.includes("homeassistant") && !isCommand(levels);
 }
 
 /** A leading slash is part of the first level. Tasmota answers on `stat/`, and reports on `tele/`. */
@@ -49,4 +56,11 @@ export function levelsOf(topic: string): string[] {
 /** Returns how many levels are left without the generic ones at the end. One always is. */
 export function namingDepth(levels: readonly string[]): number {
   return Math.max(1, 1 + levels.findLastIndex((level) => !isGeneric(level)));
+}
+
+/** Returns how many first levels the topics have in common. */
+export function sharedDepth(topics: readonly string[]): number {
+  const [first, ...others] = topics.map(levelsOf);
+  const depth = first.findIndex((level, i) => others.some((other) => other[i] !== level));
+  return depth < 0 ? first.length : depth;
 }

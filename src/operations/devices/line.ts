@@ -2,6 +2,8 @@
 import type { FiringAlert } from "../../alerts/alerts.ts";
 import type { DeviceEntry } from "../../config/resolve/devices.ts";
 import { sparkplugSender } from "../../ingest/facts/sender.ts";
+import type { AnnouncedDevice } from "./announced/joining.ts";
+import type { AnnouncedLine } from "./announced/line_values.ts";
 import type { Battery } from "./battery.ts";
 import { isOnlyStatus } from "./message.ts";
 import type { DeviceSource } from "./source.ts";
@@ -22,9 +24,12 @@ function isAfter(a: DeviceSource, b: DeviceSource): boolean {
 }
 
 export class DeviceLine {
-  readonly sources: DeviceSource[] = [];
+  sources: DeviceSource[] = [];
   readonly alerts: FiringAlert[] = [];
   entry: DeviceEntry | undefined;
+  announced: AnnouncedLine | undefined;
+  /** The announced devices that it stands for. */
+  readonly devices: AnnouncedDevice[] = [];
   name = "";
   dead: Death | null = null;
   /** When a dead device went offline, or sent its last reading. */

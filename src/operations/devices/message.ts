@@ -48,9 +48,17 @@ function presenceIn(topic: string, document: Record<string, unknown>, single: un
   return OFFLINE.test(word) || isFlag && /^(false|0)$/i.test(word) ? "offline" : undefined;
 }
 
+/** Finds the word among the values of a status. */
+export function statusIn<Value extends { field: string }>(values: readonly Value[]) {
+  return [BARE_FIELD, "value", ...STATUS_KEYS]
+    .map((key) => values.find(({ field }) => field === key)).find(Boolean);
+}
+
+export const isStatus = ({ form }: MessageTraits) => form === "online" || form === "offline";
+
 /** Returns true for a status that says nothing else. */
-export function isOnlyStatus({ form, keys }: MessageTraits): boolean {
-  return (form === "online" || form === "offline") && keys === undefined;
+export function isOnlyStatus(traits: MessageTraits): boolean {
+  return isStatus(traits) && traits.keys === undefined;
 }
 
 /** @param document as a table stores it, or undefined for a payload that cannot be read */

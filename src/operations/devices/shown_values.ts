@@ -11,7 +11,20 @@ import {
   type ValueDescription,
 } from "../../topics/descriptions.ts";
 import { isStateValue, numberOf, type PayloadValue } from "../topics/values.ts";
-import { levelsOf } from "./levels.ts";
+import { resultOf } from "./announced/formula.ts";
+import { type FoundValue, keyOf, rankOfAnnounced } from "./announced/line_values.ts";
+import {
+  binaryOf,
+  describedAs,
+  describesValue,
+  hazardOf,
+  isMain,
+  isNumeric,
+  isOfBattery,
+  scalesValue,
+} from "./announced/meaning.ts";
+import { batteryOf, isAboutBattery } from "./battery.ts";
+import { levelsOf, sharedDepth } from "./levels.ts";
 import type { DeviceLine } from "./line.ts";
 import { isOnlyStatus } from "./message.ts";
 import { shortNames } from "./names.ts";
@@ -25,13 +38,13 @@ const MOST_MAIN = 2;
 /** The values of a device's further topics are left out. */
 const MOST_SOURCES = 300;
 
-export interface LineValue extends Ranked {
-  readonly source: DeviceSource;
-  readonly last: LastValue;
+export interface LineValue extends FoundValue, Ranked {
+  /** What is described, or else announced. */
   readonly about: ValueDescription | undefined;
+  readonly isFolded: boolean;
 }
 
-export function descriptionOf(
+function descriptionOf(
   descriptions: Descriptions,
   source: DeviceSource,
   { field }: LastValue,
@@ -70,13 +83,59 @@ function currentValues(sources: readonly DeviceSource[]): [DeviceSource, LastVal
   return [...current.values()];
 }
 
+function labelled(
+  line: DeviceLine,
+  descriptions: Descriptions,
+  pairs: readonly (readonly [DeviceSource, LastValue])[],
+) {
+  const found = pairs.map(([source, last]): FoundValue => (
+    { source, last, own: descriptionOf(descriptions, source, last) }
+  ));
+  return (line.announced?.label(found) ?? found).map((each) => {
+    const { source, last, own, announced } = each;
+    const key = announced ? keyOf(announced) : fieldName(source.topic, last.field);
+    return { ...each, key, about: announced ? describedAs(announced, own) : own };
+  });
+}
+
+type NamedValue = ReturnType<typeof labelled>[number];
+
+function isOn({ announced, last: { value }, own }: NamedValue): boolean {
+  return value !== null && binaryOf(announced!, value, own)?.isOn === true;
+}
+
+function reportsHazard(value: NamedValue): boolean {
+  const { announced, key, last } = value;
+  return announced ? hazardOf(announced) !== undefined && isOn(value) : isHazard(key, last);
+}
+
+/** Sets what a line's values say of its battery and of hazards. */
+export function readSigns(line: DeviceLine, descriptions: Descriptions): void {
+  const pairs = line.sources.flatMap((source) =>
+    (line.announced?.signsOf(source) ?? source.signs).map((last) => [source, last] as const)
+  );
+  const signs = labelled(line, descriptions, pairs);
+  line.hasHazard = signs.some(reportsHazard);
+  line.battery = batteryOf(signs.flatMap((sign) => {
+    const { announced, key, last, about = {} } = sign;
+    if (!announced || !isOfBattery(announced)) {
+      return isAboutBattery(key) && announced?.formula.form !== "unknown"
+        ? [[key, last, about]]
+        : [];
+    }
+    return announced.binary
+      ? [["battery_low", { ...last, value: isOn(sign) }, about]]
+      : [["battery", last, about]];
+  }));
+}
+
 /** Returns the line's values, with the most wanted first. */
 export function valuesOf(line: DeviceLine, descriptions: Descriptions): LineValue[] {
   // The order in which topics were heard must not decide between values of one rank.
   const sources = line.sources.slice(0, MOST_SOURCES).sort((a, b) => a.topic < b.topic ? -1 : 1);
-  return currentValues(sources).map(([source, last]) => {
-    const key = fieldName(source.topic, last.field);
-    const about = descriptionOf(descriptions, source, last);
+  const isAnnounced = line.devices.some(({ name, values }) => name && values.some(isMain));
+  return labelled(line, descriptions, currentValues(sources)).map((value) => {
+    const { source, last, key, own, announced } = value;
     const fires = line.alerts.some(({ topic, value_column }) =>
       value_column !== undefined &&
       readSparkplugTopic(topic).sender === readSparkplugTopic(source.topic).sender &&
@@ -84,24 +143,34 @@ export function valuesOf(line: DeviceLine, descriptions: Descriptions): LineValu
     );
     // One probe of a living device may have stopped.
     const isStale = line.heardMs - source.atMs! > (source.silentAfterMs ?? Infinity);
-    const guessed = Math.max(rankOf(key, last), isStale ? Rank.Sideline : 0);
-    const isDescribed = (about?.name ?? about?.unit ?? about?.labels) !== undefined &&
+    const isFolded = !describesValue(own) &&
+      (announced ? !isMain(announced) : isAnnounced) && !isAboutBattery(key);
+    const guessed = Math.max(
+      announced ? rankOfAnnounced(announced, last) : rankOf(key, last),
+      isStale || isFolded ? Rank.Sideline : 0,
+    );
+    const isDescribed = !announced && (own?.name ?? own?.unit ?? own?.labels) !== undefined &&
       guessed < Rank.Sideline;
-    const rank = fires && guessed < Rank.Label || isHazard(key, last)
+    const rank = fires && guessed < Rank.Label || reportsHazard(value)
       ? Rank.Firing
       : isDescribed
       ? Math.min(guessed, Rank.Described)
       : guessed;
-    return { source, last, about, key, rank };
-  }).sort(byRank);
+    return { ...value, rank, isFolded: isFolded && rank > Rank.Firing };
+  }).sort((a, b) => Number(a.isFolded) - Number(b.isFolded) || byRank(a, b));
 }
 
-function pathOf({ id }: DeviceLine, { source: { topic, by }, last: { field } }: LineValue) {
+/** @param shared how many levels to leave out of a topic that the line's id does not begin */
+function pathOf(id: string, shared: number, { source: { topic, by }, last: { field } }: LineValue) {
   const levels = levelsOf(topic);
   const isBelow = `${levels.join("/")}/`.startsWith(`${id}/`);
   const isOwn = by !== undefined || readSparkplugTopic(topic).kind !== undefined;
   const path = [
-    ...isOwn ? [] : levels.slice(isBelow ? id.split("/").length : 0),
+    ...isOwn ? [] : levels.slice(
+      isBelow
+        ? id.split("/").length
+        : Math.min(shared, levels.length - Number(field === BARE_FIELD)),
+    ),
     ...field === BARE_FIELD
       ? []
       : field.match(/(\[[^\]]*\]|[^.])+/g)?.map((part) => part.replace(/^values\[(.+)\]$/, "$1")) ??
@@ -119,21 +188,42 @@ function converted(about: ValueDescription | undefined, raw: PayloadValue | null
     : { value: shownNumber(about, number), unit: about?.unit ?? null, label };
 }
 
+/** Returns the value as the route gives it, with its unit or its word. */
+export function readingOf({ announced, own, about, last: { value: raw } }: LineValue) {
+  if (!announced || raw === null) return converted(about, raw);
+  const binary = binaryOf(announced, raw, own);
+  if (binary) return { value: binary.isOn, unit: null, label: binary.label };
+  if (isNumeric(announced)) {
+    return converted(about, isStateValue(raw) && labelOf(about, raw) === undefined ? null : raw);
+  }
+  const { formula } = announced;
+  const isWord = !announced.binary && !scalesValue(own) && formula.form !== "raw";
+  return converted(isWord ? undefined : about, isWord ? resultOf(formula, raw) ?? raw : raw);
+}
+
 /** Returns the values as the route gives them. */
 export function shownValues(line: DeviceLine, values: readonly LineValue[]) {
-  const names = atOnce(shortNames(values.map((each) => pathOf(line, each))));
+  const topics = line.announced ? values.map(({ source }) => source.topic) : [];
+  const shared = topics.length > 0 ? sharedDepth(topics) : 0;
+  const names = atOnce(shortNames(values.map((each) => pathOf(line.id, shared, each))));
   const worstMain = Math.max(Rank.Favourite, values[0]?.rank ?? 0);
-  return values.map(({ source, last, about, key, rank }, i) => ({
-    name: about?.name ?? names[i],
-    ...converted(about, last.value),
-    main: i === 0
-      ? rank < Rank.Sideline
-      : i < MOST_MAIN && rank <= Math.min(worstMain, Rank.Counter),
-    hazard: isHazard(key, last) || undefined,
-    topic: source.topic,
-    field: last.field === BARE_FIELD ? "" : last.field,
-    at: new Date(last.atMs),
-    ...last.place,
-    by: source.by,
-  }));
+  return values.map((value, i) => {
+    const { source, last, own, about, rank, isFolded } = value;
+    return {
+      name: about?.name ?? names[i],
+      ...readingOf(value),
+      // Plots know only what `values` says.
+      ...!scalesValue(own) && { scale: about?.scale, offset: about?.offset },
+      main: i === 0
+        ? rank < Rank.Sideline
+        : i < MOST_MAIN && rank <= Math.min(worstMain, Rank.Counter),
+      diagnostic: isFolded || undefined,
+      hazard: reportsHazard(value) || undefined,
+      topic: source.topic,
+      field: last.field === BARE_FIELD ? "" : last.field,
+      at: new Date(last.atMs),
+      ...last.place,
+      by: source.by,
+    };
+  });
 }

@@ -1,4 +1,5 @@
 /** Picks the values that move a device up the list although no rule watches them. */
+import { type HazardClass, HAZARDS } from "./announced/meaning.ts";
 import { isAboutBattery } from "./battery.ts";
 import type { LastValue } from "./source.ts";
 
@@ -10,4 +11,12 @@ export const isSign = (name: string) => isAboutBattery(name) || HAZARD.test(name
 
 export function isHazard(name: string, { value }: LastValue): boolean {
   return `${value}` === "true" && HAZARD.test(name);
+}
+
+/** Returns the class that an announcement would give to a value of this name. */
+export function hazardNamed(name: string): HazardClass | undefined {
+  const [word] = HAZARD.exec(name) ?? [];
+  return word === undefined
+    ? undefined
+    : HAZARDS.find((each) => word.toLowerCase().endsWith(each)) ?? "moisture";
 }

@@ -66,8 +66,8 @@ function timeOptionsOf(written: NonNullable<TableKeys["columns"]>[string]) {
 }
 
 /** @param stored the names in the database */
-function firstRollup(
-  route: RouteKeys,
+export function firstRollup(
+  route: TableKeys,
   items: readonly string[],
   stored: readonly string[],
 ): RollupKeys {

@@ -128,6 +128,27 @@ export function periodMsOf({ retention_period = "" }: Pick<TableKeys, "retention
   return "ms" in reading ? reading.ms : undefined;
 }
 
+async function withSafeRetention<Keys extends TableKeys>(
+  data: StoredData,
+  table: StoredTable,
+  former: Keys,
+  nowMs: number,
+) {
+  const retention = (keys: Pick<TableKeys, "retention_period">, days: number, oldest = nowMs) => ({
+    retention_period: keys.retention_period === "none"
+      ? "none"
+      : writeDuration(periodCovering(periodMsOf(keys) ?? days * DAY_MS, nowMs - oldest)),
+  });
+  const oldest = await oldestIn(data, table.name, "_received_at") ?? nowMs;
+  const rollups = former.rollups && await Promise.all(former.rollups.map(async (rollup) => {
+    const isStored = table.rollups.has(rollup.table);
+    const first = isStored ? await oldestIn(data, rollup.table, BUCKET) : undefined;
+    return { ...rollup, ...retention(rollup, ROLLUP_DAYS, first) };
+  }));
+  const keys = { ...former, ...retention(former, ROW_DAYS, oldest), ...rollups && { rollups } };
+  return { keys, oldest };
+}
+
 /**
  * Returns the routes with a retention that deletes nothing. Tables with rows of the topic come first,
  * and among them the oldest.
@@ -142,26 +163,24 @@ export async function removedRoutes(
   nowMs: number,
 ) {
   const found: { route: RouteKeys; isNewTopic: boolean; oldest: number }[] = [];
-  const retention = (keys: Pick<TableKeys, "retention_period">, days: number, oldest = nowMs) => ({
-    retention_period: keys.retention_period === "none"
-      ? "none"
-      : writeDuration(periodCovering(periodMsOf(keys) ?? days * DAY_MS, nowMs - oldest)),
-  });
   for (const table of await storedTables(data, routed)) {
     if (!await data.isMadeByBroker(table.name)) continue;
-    const route = await routeBack(data, table, topic, suggested);
-    if (route === undefined) continue;
-    const oldest = await oldestIn(data, table.name, "_received_at") ?? nowMs;
-    const rollups = route.rollups && await Promise.all(route.rollups.map(async (rollup) => {
-      const isStored = table.rollups.has(rollup.table);
-      const first = isStored ? await oldestIn(data, rollup.table, BUCKET) : undefined;
-      return { ...rollup, ...retention(rollup, ROLLUP_DAYS, first) };
-    }));
-    found.push({
-      route: { ...route, ...retention(route, ROW_DAYS, oldest), ...rollups && { rollups } },
-      isNewTopic: !await hasRows(data, table.name, topic),
-      oldest,
-    });
+    const former = await routeBack(data, table, topic, suggested);
+    if (former === undefined) continue;
+    const { keys: route, oldest } = await withSafeRetention(data, table, former, nowMs);
+    found.push({ route, isNewTopic: !await hasRows(data, table.name, topic), oldest });
   }
   return found.sort((a, b) => Number(a.isNewTopic) - Number(b.isNewTopic) || a.oldest - b.oldest);
+}
+
+/** Is like `removedRoutes`, for all tables whose routes are noted. */
+export async function removedTables(data: StoredData, routed: readonly string[], nowMs: number) {
+  const found: TableWithRoutes[] = [];
+  for (const table of await storedTables(data, routed)) {
+    const noted = await data.isMadeByBroker(table.name) && await notedRoutes(data, table.name);
+    if (!noted) continue;
+    const { keys: shared } = await withSafeRetention(data, table, noted.shared, nowMs);
+    found.push({ shared, routes: noted.routes });
+  }
+  return found;
 }

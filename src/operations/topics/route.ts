@@ -82,6 +82,15 @@ export class TopicsRoute {
     return this.#loader.messages();
   }
 
+  last(topic: string): SeenTopic | undefined {
+    return this.#seen.topics.get(topic);
+  }
+
+  /** The time of the tree's topics. */
+  get now(): number {
+    return this.#seen.now;
+  }
+
   lists(topic: string): boolean {
     return this.#seen.topics.has(topic);
   }

@@ -26,7 +26,7 @@ import { presetDevices } from "./preset_devices.ts";
 import { isAboutValue, isTagValue } from "./tag_lists.ts";
 import { DEEPEST, isListItem, isSameField, numberOf, type PayloadValue } from "./values.ts";
 
-const MOST_COLUMNS = 32;
+export const MOST_COLUMNS = 32;
 const LONGEST_COLUMN = 30;
 
 /** The number of items of a JSON array that are always examined. */
@@ -212,7 +212,10 @@ export function numbered(name: string, isTaken: (name: string) => boolean): stri
 }
 
 /** Names a column by the last key of its path, or by as many keys as make it distinct. */
-function freeName({ path }: SampledField, isTaken: (name: string) => boolean): string {
+export function freeName(
+  { path }: Pick<SampledField, "path">,
+  isTaken: (name: string) => boolean,
+): string {
   const names = path.map((_, i) => identifierOf(path.slice(-1 - i).join("_")))
     .filter((name) => /^[A-Za-z]/.test(name));
   return names.find((name) => !isTaken(name)) ?? numbered(names[0] ?? "value", isTaken);

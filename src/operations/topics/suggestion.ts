@@ -79,7 +79,7 @@ export function diskUse(
 }
 
 /** Chooses a provider if the default one has no tables. `isNew` says that the user must add it. */
-function databaseOf(settings: Settings): { name: string; isNew: boolean } | undefined {
+export function databaseOf(settings: Settings): { name: string; isNew: boolean } | undefined {
   const storage = settings.block("broker").block("storage");
   const providers = storage.list("providers");
   const databases = providers.filter((each) => each.text("type") !== "memory")

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { groupTopics } from "../../../src/operations/devices/grouping.ts";
-import { mayBeOfDevice } from "../../../src/operations/devices/levels.ts";
+import { seemsOfDevice } from "../../../src/operations/devices/levels.ts";
 import { fieldsOf, traitsOf } from "../../../src/operations/devices/message.ts";
 import { shortNames } from "../../../src/operations/devices/names.ts";
 import { atOnce } from "../../../src/platform/async/steps.ts";
@@ -188,9 +188,9 @@ Deno.test("commands, announcements and the broker's own topics are no devices", 
     zigbee2mqtt/bridge/devices homeassistant/status s/homeassistant/sensor/a/config $SYS/alerts/a
     tasmota/discovery/0200AA000510/config spBv1.0/g/NCMD/n spBv1.0/STATE/host W/0200aa000430/a
     uagv/v2/acme/agv3/order`;
-  assert.deepEqual(others.split(/\s+/).filter(mayBeOfDevice), []);
+  assert.deepEqual(others.split(/\s+/).filter(seemsOfDevice), []);
   assert.ok(
-    ["hall/events/rpc", "zigbee2mqtt/sunset", "spBv1.0/g/DDATA/n/set"].every(mayBeOfDevice),
+    ["hall/events/rpc", "zigbee2mqtt/sunset", "spBv1.0/g/DDATA/n/set"].every(seemsOfDevice),
   );
 });
 

@@ -1,0 +1,193 @@
+/** Joins announcements into devices, and tells a device's own status from its gateway's. */
+import type { Steps } from "../../../platform/async/steps.ts";
+import { fieldName } from "../ranking.ts";
+import {
+  type AnnouncedValue,
+  type Announcement,
+  type Availability,
+  type MessageField,
+  MOST_VALUES,
+  nameIn,
+  zigbeeKey,
+} from "./announcement.ts";
+
+export interface AnnouncedDevice {
+  readonly id: string;
+  /** Undefined for an entity that names no device, and for a gateway that only its status shows. */
+  readonly name?: string;
+  readonly values: readonly AnnouncedValue[];
+  /** Has the `placeKey` of each setting. */
+  readonly settings: ReadonlySet<string>;
+  /** All of its topics, beginning with those of its values. A gateway's status is not among them. */
+  readonly topics: readonly string[];
+  /** Only its own statuses. */
+  readonly availability?: Availability;
+  readonly sleeps: boolean;
+  readonly isZigbee: boolean;
+}
+
+export const placeKey = ({ topic, field }: MessageField) => `${topic}\0${field}`;
+
+/** Entities without a device are one if they have the same topic. */
+const keysOf = ({ keys, values }: Announcement) =>
+  keys.length > 0 ? keys : values.slice(0, 1).map(({ topic }) => `topic/${topic}`);
+
+function* groupsOf(announcements: readonly Announcement[]): Steps<Announcement[][]> {
+  const parents = new Map<string, string>();
+  const rootOf = (key: string) => {
+    for (let parent; (parent = parents.get(key)) !== undefined; key = parent) {
+      parents.set(key, parents.get(parent) ?? parent);
+    }
+    return key;
+  };
+  for (const each of announcements) {
+    const [first, ...others] = new Set(keysOf(each).map(rootOf));
+    for (const other of others) parents.set(other, first);
+    yield;
+  }
+  const groups = new Map<string, Announcement[]>();
+  for (const each of announcements) {
+    const [key] = keysOf(each);
+    if (key !== undefined) groups.getOrInsert(rootOf(key), []).push(each);
+    yield;
+  }
+  return [...groups.values()];
+}
+
+/** A status that only some entities have says nothing of the whole device. */
+function commonAvailability(parts: readonly Announcement[]): Availability | undefined {
+  const all = parts.flatMap(({ availability }) => availability ?? []);
+  const statuses = all[0]?.statuses.filter(({ topic }) =>
+    all.every((other) => other.statuses.some((status) => status.topic === topic))
+  );
+  return statuses?.length ? { statuses, mode: all[0].mode } : undefined;
+}
+
+/**
+ * Adds what Zigbee2MQTT's list says to what its discovery says. The list has the better names, and
+ * knows that a lock's PIN or a schedule is a setting, of which the discovery makes a sensor.
+ */
+function withList(discovered: AnnouncedValue[], list: Announcement, settings: Set<string>) {
+  const placesOf = (value: AnnouncedValue) => [value, ...value.echoes ?? []].map(placeKey);
+  const listed = new Map(list.values.flatMap((value) => placesOf(value).map((it) => [it, value])));
+  const hidden = new Set(list.settings?.map(placeKey));
+  const others = new Set(list.values.filter((value) => !settings.has(placeKey(value))));
+  const values = discovered.map((value) => {
+    const twin = listed.get(placeKey(value));
+    if (twin === undefined) {
+      return hidden.has(placeKey(value)) && !value.isSwitch
+        ? { ...value, isDiagnostic: true }
+        : value;
+    }
+    others.delete(twin);
+    settings.add(placeKey(twin));
+    return {
+      ...value,
+      name: twin.name,
+      class: value.class ?? twin.class,
+      unit: value.unit ?? twin.unit,
+      isNumber: twin.isNumber,
+    };
+  });
+  for (const place of hidden) settings.add(place);
+  return [...values, ...others];
+}
+
+function fieldsOf(parts: readonly Announcement[]) {
+  const unique = new Map<string, AnnouncedValue>();
+  const settings = new Set<string>();
+  for (const part of parts.filter(({ isOfList }) => !isOfList)) {
+    for (const value of unique.size < MOST_VALUES ? part.values : []) {
+      unique.getOrInsert(placeKey(value) + JSON.stringify([value.formula, value.binary]), value);
+    }
+    for (const each of part.settings ?? []) settings.add(placeKey(each));
+  }
+  const list = parts.find(({ isOfList }) => isOfList);
+  const all = list ? withList([...unique.values()], list, settings) : [...unique.values()];
+  const byName = Map.groupBy(all, ({ name }) => name);
+  const named = all.slice(0, MOST_VALUES).map((value) =>
+    byName.get(value.name)!.length === 1 ? value : {
+      ...value,
+      name: nameIn(`${value.name} (${fieldName(value.topic, value.field)})`)!,
+    }
+  );
+  // Of several values that one field gives, the first is the one that `values` can describe.
+  const rank = ({ isDiagnostic, formula: { form } }: AnnouncedValue) =>
+    Number(isDiagnostic === true) + 2 * Number(form === "unknown");
+  return { values: named.sort((a, b) => rank(a) - rank(b)), settings };
+}
+
+class Draft {
+  readonly parts: readonly Announcement[];
+  readonly keys: readonly string[];
+  availability: Availability | undefined;
+
+  constructor(parts: readonly Announcement[]) {
+    this.parts = parts.toSorted((a, b) => Number(a.isOfList ?? 0) - Number(b.isOfList ?? 0));
+    this.keys = [...new Set(parts.flatMap(({ keys }) => keys))].sort();
+    this.availability = commonAvailability(parts);
+  }
+
+  device(): AnnouncedDevice {
+    const { parts, keys: [key], availability } = this;
+    const { values, settings } = fieldsOf(parts);
+    const topics = [
+      ...new Set(
+        [
+          ...values.flatMap((value) => [value, ...value.echoes ?? []]),
+          ...parts.flatMap((part) => part.settings ?? []),
+          ...availability?.statuses ?? [],
+        ].map(({ topic }) => topic).concat(parts.flatMap((part) => part.topics ?? [])),
+      ),
+    ];
+    return {
+      id: key === undefined ? topics[0] : `announced/${key.replace(/(^|\/)id\//, "$1")}`,
+      name: key && (parts.find(({ name }) => name)?.name ?? nameIn(key.replace(/.*\/(?=.)/, ""))),
+      values,
+      settings,
+      topics,
+      availability,
+      sleeps: parts.some(({ sleeps }) => sleeps),
+      isZigbee: this.keys.some((each) => each.startsWith(zigbeeKey(""))),
+    };
+  }
+}
+
+/** Leaves a status that several devices name to their gateway, which is made if none is announced. */
+function* leaveToGateways(drafts: Draft[]): Steps<void> {
+  const users = new Map<string, Draft[]>();
+  for (const draft of drafts) {
+    for (const topic of new Set(draft.availability?.statuses.map(({ topic }) => topic))) {
+      users.getOrInsert(topic, []).push(draft);
+    }
+    yield;
+  }
+  for (const [topic, own] of users) {
+    if (own.length === 1) continue;
+    const vias = new Set(own.flatMap(({ parts }) => parts.find(({ via }) => via)?.via ?? []));
+    const gateway = own.find(({ keys, parts }) =>
+      keys.some((key) => vias.has(key)) ||
+      parts.some(({ values }) => values.some((value) => value.topic === topic))
+    );
+    const statuses = own[0].availability!.statuses.filter((status) => status.topic === topic);
+    if (!gateway) {
+      drafts.push(new Draft([{ keys: [], values: [], availability: { statuses, mode: "all" } }]));
+    }
+    for (const draft of own) {
+      if (draft === gateway) continue;
+      const { statuses, mode } = draft.availability!;
+      const left = statuses.filter((status) => status.topic !== topic);
+      draft.availability = left.length > 0 ? { statuses: left, mode } : undefined;
+      yield;
+    }
+  }
+}
+
+export function* joined(announcements: readonly Announcement[]): Steps<AnnouncedDevice[]> {
+  const drafts: Draft[] = [];
+  for (const parts of yield* groupsOf(announcements)) yield void drafts.push(new Draft(parts));
+  yield* leaveToGateways(drafts);
+  const devices: AnnouncedDevice[] = [];
+  for (const draft of drafts) yield void devices.push(draft.device());
+  return devices.filter(({ topics }) => topics.length > 0);
+}

@@ -1,0 +1,278 @@
+/** Chooses what Keep history saves of one line, and which of that the usual alerts can watch. */
+import { isDeepStrictEqual } from "node:util";
+import { pathOf } from "../../../config/ingest/items.ts";
+import { readSparkplugTopic } from "../../../ingest/payloads/sparkplug_topic.ts";
+import { valueAt } from "../../../storage/tables/column_values.ts";
+import {
+  type Descriptions,
+  type FieldPath,
+  pathText,
+  type ValueDescription,
+  withUnit,
+} from "../../../topics/descriptions.ts";
+import { deviceFields } from "../../topics/device_fields.ts";
+import { parsedPayload } from "../../topics/fields.ts";
+import type { SeenTopic } from "../../topics/seen.ts";
+import { isStateValue, type PayloadValue } from "../../topics/values.ts";
+import type { AnnouncedValue } from "../announced/announcement.ts";
+import { isOwnFilter } from "../announced/device_index.ts";
+import { isBarePath } from "../announced/formula.ts";
+import { keyOf } from "../announced/line_values.ts";
+import * as meaning from "../announced/meaning.ts";
+import { expiringValues } from "../announced/presence.ts";
+import { isAboutBattery, lowBatteryOf } from "../battery.ts";
+import { mayBeOfDevice } from "../levels.ts";
+import type { DeviceLine } from "../line.ts";
+import { isStatus, statusIn } from "../message.ts";
+import { Rank } from "../ranking.ts";
+import { type LineValue, readingOf, valuesOf } from "../shown_values.ts";
+import { hazardNamed } from "../signs.ts";
+import type { AlertKind } from "./answers.ts";
+import { conditionFor, deathOf, type UsualCondition } from "./conditions.ts";
+
+export type WantedType = "REAL" | "TEXT";
+
+export interface WantedValue {
+  /** It may have `+`. */
+  readonly topic: string;
+  readonly path: FieldPath;
+  readonly name: string;
+  /** The types of column that can hold it, beginning with the best. */
+  readonly types: readonly WantedType[];
+  readonly role: "announced" | "guessed" | "status";
+  /** What is to be copied into `values`. */
+  readonly description?: ValueDescription;
+  readonly last?: { readonly raw: PayloadValue; readonly atMs: number; readonly shown: string };
+}
+
+export interface WantedAlert {
+  readonly kind: AlertKind;
+  readonly value: WantedValue;
+  readonly condition: UsualCondition;
+}
+
+export const REASONS = {
+  topic: "A topic with # or $ is not taken from an announcement.",
+  key: "No column can read its key.",
+  format: "Its messages need a table of their own kind. Open the topic, and save it there.",
+  shared: "It is computed from the same field as another value, and the table keeps that field.",
+  template: "Its template cannot be expressed, so it is kept raw and without a unit.",
+  condition: "No rule can express what their announcement tests.",
+  storage: "They store energy, so a low charge is usual.",
+  sleeps: "They sleep, so it is usual that they are offline.",
+  zigbee: "Zigbee2MQTT does not say when they die. Set availability.enabled to true in its " +
+    "configuration.yaml, and press Keep history again.",
+  noStatus: "They have no status topic of their own. If they report regularly, add an alert on " +
+    "silence at one of their plots.",
+} as const;
+
+/** A solar inverter that reports only by day is silent for less. */
+const SHORTEST_SILENCE_MS = 25 * 3_600_000;
+
+export interface WishContext {
+  readonly descriptions: Descriptions;
+  readonly seen: (topic: string) => SeenTopic | undefined;
+  /** True if tables leave out what AMQP clients publish. */
+  readonly omitsAmqp: boolean;
+}
+
+export function documentIn(seen: SeenTopic | undefined): unknown {
+  return seen && seen.payload.length === seen.bytes ? parsedPayload(seen.payload) : undefined;
+}
+
+/** The tables of an announced topic must not follow a filter of the announcer's choice. */
+export const isKeepable = (topic: string) =>
+  !/[#$]/.test(topic) && isOwnFilter(topic) && mayBeOfDevice(topic);
+
+function hasColumnText(path: FieldPath): boolean {
+  const text = pathText(path);
+  return text.length <= 200 && !text.includes("${") && text.isWellFormed() &&
+    isDeepStrictEqual(pathOf(text), path);
+}
+
+function typesOf(path: FieldPath, raw: PayloadValue | undefined, condition?: UsualCondition) {
+  // Only a column of numbers takes `false` and 0 for the same.
+  const needsNumber = condition?.key === "above" || condition?.key === "below" ||
+    condition?.key === "not_equals" && condition.value === false;
+  if (needsNumber) return ["REAL"] as const;
+  if (typeof condition?.value === "string") return ["TEXT"] as const;
+  if (raw === undefined || typeof raw === "string" && isStateValue(raw)) return ["TEXT"] as const;
+  const isText = isBarePath(path) && (condition !== undefined || typeof raw === "boolean");
+  return isText ? ["TEXT", "REAL"] as const : ["REAL", "TEXT"] as const;
+}
+
+function lastOf(value: LineValue | undefined): WantedValue["last"] {
+  if (value === undefined || value.last.value === null) return undefined;
+  const { value: shown, unit, label } = readingOf(value);
+  const text = label ?? withUnit(`${shown}`, unit ?? "");
+  return { raw: value.last.value, atMs: value.last.atMs, shown: text };
+}
+
+export class LineWishes {
+  readonly values: WantedValue[] = [];
+  readonly alerts: WantedAlert[] = [];
+  readonly leftOut: { reason: string; name: string }[] = [];
+  readonly unwatched: { reason: string; kind: AlertKind }[] = [];
+  readonly #shown: readonly LineValue[];
+  readonly #places = new Map<string, WantedValue>();
+  readonly #isReadable = new Map<string, (path: FieldPath) => boolean>();
+
+  constructor(readonly line: DeviceLine, private readonly context: WishContext) {
+    this.#shown = valuesOf(line, context.descriptions);
+    const found = new Map(this.#shown.map((each) => [each.announced, each]));
+    for (const value of line.announced?.values ?? []) {
+      const isWanted = meaning.isMain(value) || isAboutBattery(keyOf(value));
+      // Zigbee2MQTT announces a switch on its own settings.
+      if (isWanted && !/\/bridge\/info$/.test(value.topic)) {
+        this.#addAnnounced(value, found.get(value));
+      }
+    }
+    for (const value of this.#shown) {
+      const isWanted = value.rank < Rank.Sideline || isAboutBattery(value.key);
+      if (!value.announced && isWanted) this.#addGuessed(value);
+    }
+    const reason = this.#addDeath();
+    if (reason) this.unwatched.push({ kind: "dead", reason });
+  }
+
+  /** Returns the value that stands for its field, which may be an earlier one. */
+  #add(value: WantedValue): WantedValue {
+    return this.#places.getOrInsertComputed(
+      JSON.stringify([value.topic, value.path]),
+      () => (this.values.push(value), value),
+    );
+  }
+
+  #watch(kind: AlertKind, value: WantedValue, condition: UsualCondition | undefined): void {
+    const storesEnergy = kind === "battery" &&
+      [...this.#shown.map(({ about, key }) => `${about?.unit} ${key}`), ...this.#units()]
+        .some((each) => /^k?Wh? |soc$/i.test(each));
+    if (condition && !storesEnergy) this.alerts.push({ kind, value, condition });
+    else this.unwatched.push({ kind, reason: storesEnergy ? REASONS.storage : REASONS.condition });
+  }
+
+  #units(): string[] {
+    return this.line.announced?.values.map(({ unit }) => `${unit} `) ?? [];
+  }
+
+  #addAnnounced(value: AnnouncedValue, found: LineValue | undefined): void {
+    const { topic, formula, name, binary } = value;
+    const isEcho = found?.source.topic === topic && found.last.field !== value.field;
+    const path = isEcho ? [found.last.field] : formula.path;
+    const refusal = !isKeepable(topic) ? REASONS.topic : !hasColumnText(path) && REASONS.key;
+    if (refusal) return void this.leftOut.push({ reason: refusal, name });
+    const [own] = this.context.descriptions.of(topic, path.join("."));
+    const last = lastOf(found);
+    const about = meaning.describedAs(value, own);
+    const isBattery = meaning.isOfBattery(value);
+    const low = formula.form === "unknown" || binary && isBattery
+      ? undefined
+      : lowBatteryOf(isBattery ? "battery" : keyOf(value), last?.raw, about);
+    const kind = meaning.hazardOf(value) ?? (low || binary && isBattery ? "battery" : undefined);
+    const condition = low ?? (kind && conditionFor(formula, binary!.on, last?.raw));
+    const wanted = {
+      topic,
+      path,
+      name,
+      types: meaning.isNumeric(value)
+        ? ["REAL"] as const
+        : typesOf(path, last?.raw ?? meaning.namedRaws(value)[0], condition),
+      role: "announced",
+      description: meaning.describesValue(own) ? undefined : meaning.descriptionIn(value),
+      last,
+    } as const;
+    if (this.#add(wanted) !== wanted) this.leftOut.push({ reason: REASONS.shared, name });
+    else if (formula.form === "unknown") this.leftOut.push({ reason: REASONS.template, name });
+    if (kind) this.#watch(kind, wanted, condition);
+  }
+
+  /** Returns undefined unless an ordinary route stores the value, and the topic is one device's. */
+  #guessedPath({ source, last }: Pick<LineValue, "source" | "last">): FieldPath | undefined {
+    const isReadable = this.#isReadable.getOrInsertComputed(source.topic, (topic) => {
+      const seen = this.context.seen(topic);
+      const values = source.values().flatMap(({ field, value }) =>
+        value === null ? [] : [[field, value] as const]
+      );
+      const isPlain = !source.by && !source.named && !readSparkplugTopic(topic).kind &&
+        !(seen?.hasAmqpSender && this.context.omitsAmqp) && !topic.includes("${") &&
+        !/\p{Cc}/u.test(topic) && deviceFields(topic, [new Map(values)]).length === 0;
+      const document = documentIn(seen);
+      // Of a table's older rows, the tree has no message.
+      const isOfRows = source.values().some(({ place }) => place);
+      return (path) => isPlain && (valueAt(document, path) !== null || isOfRows && !seen);
+    });
+    return [pathOf(last.field), [last.field]]
+      .find((path) => path !== undefined && hasColumnText(path) && isReadable(path));
+  }
+
+  #addGuessed(value: LineValue): void {
+    const { source: { topic }, last: { value: raw, place }, key, about = {} } = value;
+    const path = this.#guessedPath(value);
+    const name = about.name ?? key;
+    if (path === undefined) {
+      return void (place || this.leftOut.push({ reason: REASONS.format, name }));
+    }
+    const hazard = /^(true|false)$/.test(`${raw}`) ? hazardNamed(key) : undefined;
+    const condition: UsualCondition | undefined = hazard
+      ? { key: "equals", value: typeof raw === "string" ? "true" : true }
+      : lowBatteryOf(key, raw ?? undefined, about);
+    const types = typesOf(path, raw ?? 0, condition);
+    const wanted = this.#add({ topic, path, name, types, role: "guessed", last: lastOf(value) });
+    if (condition) this.#watch(hazard ?? "battery", wanted, condition);
+  }
+
+  #addStatus(topic: string, path: FieldPath, condition: UsualCondition, raw?: PayloadValue) {
+    const atMs = this.line.sources.find((source) => source.topic === topic)?.atMs ?? 0;
+    const last = raw === undefined ? undefined : { raw, atMs, shown: `${raw}` };
+    const types = typesOf(path, raw ?? condition.value, condition);
+    const value = { topic, path, name: "Status", types, role: "status", last } as const;
+    // A value of the same field may want another type.
+    this.values.push(value);
+    this.alerts.push({ kind: "dead", value, condition });
+  }
+
+  /** Returns why the device's death cannot be seen, or else adds what shows it. */
+  #addDeath(): string | undefined {
+    const { devices, sources, battery } = this.line;
+    if (devices.some(({ sleeps }) => sleeps)) return REASONS.sleeps;
+    const availability = devices.find((each) => each.availability)?.availability;
+    if (availability) {
+      // A Will is a plain word. Beside it, a Shelly announces a status that only says online.
+      const { statuses, mode } = availability;
+      const plain = statuses.filter(({ formula }) => formula.form === "raw");
+      const own = plain.length > 0 ? plain : statuses;
+      const before = this.alerts.length;
+      for (
+        const { topic, field, formula, offline } of mode === "all" || own.length === 1 ? own : []
+      ) {
+        const raw = sources.find((source) => source.topic === topic)?.values()
+          .find((last) => last.field === field)?.value ?? undefined;
+        const condition = conditionFor(formula, offline, raw);
+        if (!isKeepable(topic)) return REASONS.topic;
+        if (condition && hasColumnText(formula.path)) {
+          this.#addStatus(topic, formula.path, condition, raw);
+        }
+      }
+      return this.alerts.length > before ? undefined : REASONS.condition;
+    }
+    for (const source of sources.filter(({ traits }) => isStatus(traits))) {
+      const { topic, traits } = source;
+      const last = statusIn(source.values());
+      const path = last && this.#guessedPath({ source, last });
+      if (!path || last.value === null) continue;
+      // A Shelly with a battery goes offline after each report.
+      if (topic.endsWith("/online") && battery.percent !== null) return REASONS.sleeps;
+      const condition = deathOf(topic, last.value, traits.form === "online");
+      return void this.#addStatus(topic, path, condition, last.value);
+    }
+    for (const { topic, formula, expireMs } of devices.flatMap(expiringValues)) {
+      const value = this.#places.get(JSON.stringify([topic, formula.path]));
+      const condition = {
+        key: "silent_for",
+        value: Math.max(expireMs!, SHORTEST_SILENCE_MS),
+      } as const;
+      if (value) return void this.alerts.push({ kind: "dead", value, condition });
+    }
+    return devices.some(({ isZigbee }) => isZigbee) ? REASONS.zigbee : REASONS.noStatus;
+  }
+}
