@@ -1,4 +1,5 @@
 // Reads and changes the file in which the page saves routes, alert rules, values and devices.
+import type { SingleChange } from "../src/config/edits/change.ts";
 import { closedNote, code, SAVING } from "./closed.ts";
 import { closeDialog, notify } from "./dialogs.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
@@ -68,7 +69,7 @@ interface Saved {
   readonly retained?: { readonly error?: string };
 }
 
-type Edit =
+export type Edit =
   | { change: "add-route"; route: object }
   | { change: "remove-route"; table: string; filter: string }
   | { change: "set-retention"; table: string; retention_period: string }
@@ -77,6 +78,7 @@ type Edit =
   | { change: "remove-rule"; name: string }
   | { change: "set-value" | "remove-value"; value: SavedValue }
   | { change: "set-device" | "remove-device"; device: SavedDevice }
+  | { change: "several"; changes: readonly (Edit | SingleChange)[] }
   | { change: "put-back" | "discard-copy" }
   | { change: "delete-table"; table: string; delete_rows: true };
 
@@ -92,6 +94,10 @@ const REMOVALS: Partial<Record<Edit["change"], string>> = {
 
 /** With these changes, a saved table gets the retained messages that it lacks. */
 const WITH_RETAINED: Edit["change"][] = ["add-route", "add-rule", "replace-rule", "put-back"];
+
+function kindsIn(edit: Edit): Edit["change"][] {
+  return edit.change === "several" ? edit.changes.map(({ change }) => change) : [edit.change];
+}
 
 /** A change as a form shows it, and what follows once the broker has made it. */
 interface Submission {
@@ -169,7 +175,7 @@ export class Saving {
       headers: { "Content-Type": "application/json" },
       body: JSON.stringify({
         ...edit,
-        ...WITH_RETAINED.includes(edit.change) && { retained: true },
+        ...kindsIn(edit).some((kind) => WITH_RETAINED.includes(kind)) && { retained: true },
         ...deletesRows && { delete_rows: true },
       }),
     }).catch((error: RouteError) => void (this.#refused = { edit, done, error }));
@@ -254,7 +260,7 @@ interface EditForm extends Submission {
 export function showEditForm(title: string, form: () => EditForm, saving = new Saving()): void {
   const dialog = (): Content => {
     const { edit, done, fields, summary, isIncomplete, beside, below, label } = form();
-    const removal = REMOVALS[edit.change];
+    const removal = REMOVALS[kindsIn(edit)[0]];
     const onsubmit = async (event: Event) => {
       event.preventDefault();
       await saving.send({

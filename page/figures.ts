@@ -28,6 +28,11 @@ export function bytes(value = NaN): string {
   return `${unit === 0 || value >= 100 ? exact(value) : Number(value.toFixed(1))} ${units[unit]}`;
 }
 
+/** Formats an estimated size. */
+export function roughBytes(value: number): string {
+  return `about ${bytes(value).replace(/(?<=\d\d)\.\d/, "")}`;
+}
+
 export function duration(seconds: number): string {
   if (seconds >= 0xffff_ffff) return "forever";
   for (const [unit, size] of [["d", 86_400], ["h", 3_600], ["min", 60]] as const) {

@@ -1,16 +1,19 @@
 // The view of one device: its alerts, plots, values and topics.
 import { isSideline } from "../../src/operations/topics/measurements.ts";
-import { BARE_FIELD, namingFields } from "../../src/topics/descriptions.ts";
+import { BARE_FIELD, namingFields, type ValueDescription } from "../../src/topics/descriptions.ts";
 import { arriveAt } from "../arrival.ts";
 import { type Content, h } from "../dom.ts";
+import { some } from "../figures.ts";
 import { notes } from "../open_table.ts";
 import { rangeControls } from "../plot/controls.ts";
+import { descriptionOf, knownValues, subjectOfTrace } from "../plot/described.ts";
 import { plotBody, sourceFeed } from "../plot/panel.ts";
 import { linkTo, type Plot, type PlotSource, rangeIn } from "../plot/plot.ts";
 import { phone, place, state, withQuery } from "../state.ts";
 import { ago, badge, plainTable, section, waiting } from "../table.ts";
 import { firingSection } from "../views/alerts.ts";
 import { mayOpenTables } from "../views/entries.ts";
+import { historyButton } from "./history_offer.ts";
 import { namingButtons } from "./naming.ts";
 import { batteryGauge, stateBadges, valueText } from "./parts.ts";
 import { type Device, devicesFeed, type DeviceValue } from "./route.ts";
@@ -30,41 +33,70 @@ function plotOf({ table, column, by = {}, topic, field }: DeviceValue): Plot | u
 }
 
 /** The topic's view has the offer, where the user chooses which topics the table takes. */
-function saveLink({ name, table, topic, field }: DeviceValue): Content {
+function saveLink({ saved }: Device, value: DeviceValue): Content {
+  const { name, table, topic, field, diagnostic } = value;
   const href = withQuery("#topics", { topic, field: field || undefined });
   const onclick = () => arriveAt("#keep-history:has(button)");
-  return table === undefined && state.me.messages &&
+  return table === undefined && (diagnostic || saved !== false) && state.me.messages &&
     h("a", { href, onclick, "aria-label": `Save the history of ${name}` }, "Save…");
 }
 
-function valuePlot(value: DeviceValue, plot: Plot): Content {
-  const answer = sourceFeed(plot, 0);
+/** Returns the announced unit and scale, unless the list `values` describes the plot's value. */
+function announcedDescription(
+  { announced }: Device,
+  { unit, scale, offset }: DeviceValue,
+  { sources: [source] }: Plot,
+): ValueDescription | undefined {
+  if (!announced) return undefined;
+  const known = knownValues(source);
+  const described = known ? descriptionOf(known, subjectOfTrace(known, source)) : {};
+  const isDescribed = Object.values(described).some((each) => each !== undefined);
+  return isDescribed ? undefined : { unit: unit ?? undefined, scale, offset };
+}
+
+function valuePlot(
+  device: Device,
+  value: DeviceValue,
+  plot: Plot,
+  about?: ValueDescription,
+): Content {
+  // Several values can be read from one field.
+  const answer = sourceFeed(plot, 0, value.name, about);
   return h(
     "figure.panel.pin",
-    { key: JSON.stringify(plot.sources) },
+    { key: JSON.stringify([value.name, plot.sources]) },
     h(
       "figcaption",
       null,
       h("a.name", { href: linkTo(plot), title: value.topic }, value.name),
       value.table === undefined && h("span", null, "live"),
-      saveLink(value),
+      saveLink(device, value),
     ),
     plotBody(plot, [answer], { size: "pin", units: [] }),
     notes(answer.body),
   );
 }
 
-function plots({ values }: Device): Content {
-  const shown = values.filter(({ main, table, field }) => main || table && !isSideline(field))
+function plots(device: Device): Content {
+  const shown = device.values
+    .filter(({ main, diagnostic, table, field }) =>
+      !diagnostic && (main || table && !isSideline(field))
+    )
     .flatMap((value) => {
       const plot = plotOf(value);
-      return plot ? { value, plot } : [];
+      const about = plot && announcedDescription(device, value, plot);
+      // Without its words, the plot of an open door could read "false".
+      return plot && !(about && value.label !== undefined) ? { value, plot, about } : [];
     }).slice(0, MOST_PLOTS);
   return shown.length > 0 && section(
     "device-plots",
     "Plots",
     shown.some(({ value }) => value.table !== undefined) && rangeControls(),
-    h("div.pins", null, shown.map(({ value, plot }) => valuePlot(value, plot))),
+    h(
+      "div.pins",
+      null,
+      shown.map(({ value, plot, about }) => valuePlot(device, value, plot, about)),
+    ),
   );
 }
 
@@ -73,14 +105,36 @@ function valueName(value: DeviceValue): Content {
   return plot ? h("a.name", { href: linkTo(plot), title: value.topic }, value.name) : value.name;
 }
 
-function valueList({ values }: Device): Content {
-  const table = plainTable(values, "The device has sent no value yet.", [
+function valueTable(device: Device, values: readonly DeviceValue[]): Content {
+  return plainTable(values, "The device has sent no value yet.", [
     ["Name", "words", valueName],
     ["Value", "sentence", valueText],
     !phone.matches && ["Received", "narrow", ({ at }) => ago(at)],
-    ["History", "narrow", (value) => value.table === undefined ? saveLink(value) || "–" : "saved"],
+    [
+      "History",
+      "narrow",
+      (value) => value.table === undefined ? saveLink(device, value) || "–" : "saved",
+    ],
   ]);
-  return section("device-values", "Values", undefined, h("div.panel", null, table));
+}
+
+function valueList(device: Device): Content {
+  const { folded = [], shown = [] } = Object.groupBy(
+    device.values,
+    ({ diagnostic }) => diagnostic ? "folded" : "shown",
+  );
+  return section(
+    "device-values",
+    "Values",
+    undefined,
+    (shown.length > 0 || folded.length === 0) && h("div.panel", null, valueTable(device, shown)),
+    folded.length > 0 && h(
+      "details",
+      { key: "diagnostics", id: "diagnostics" },
+      h("summary", null, some(folded.length, "diagnostic value")),
+      h("div.panel", null, valueTable(device, folded)),
+    ),
+  );
 }
 
 function topicList({ topics }: Device): Content {
@@ -114,7 +168,12 @@ function heading(name: string, device?: Device): Content {
         device.last_heard && h("span", null, "Last heard ", ago(device.last_heard)),
         batteryGauge(device),
       ),
-      h("div.buttons", null, namingButtons(device)),
+      h(
+        "div.buttons",
+        null,
+        historyButton(name, { id: device.id }, device.saved === false),
+        namingButtons(device),
+      ),
     ],
   );
 }

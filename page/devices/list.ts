@@ -2,10 +2,12 @@
 import { arriveAt } from "../arrival.ts";
 import { closedNote, errorText, PAYLOADS } from "../closed.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
+import { maySave } from "../edits.ts";
 import { exact, some } from "../figures.ts";
 import { type Feed, phone, place, type Query, setQuery, state } from "../state.ts";
 import { ago, pager, waiting } from "../table.ts";
 import { dayPlot } from "./day_plot.ts";
+import { historyButton } from "./history_offer.ts";
 import { batteryGauge, mainValues, stateBadges, stateDot } from "./parts.ts";
 import {
   type Device,
@@ -48,10 +50,15 @@ export function listedDevices(): Feed<DevicePage> {
 }
 
 /** A device that is not saved may be new to its owner, and a serial number alone says little. */
-function origin({ id, name, topics, values }: Device): Content {
+function origin({ id, name, announced, topics, values }: Device): Content {
   const text = topics.length === 1 ? topics[0] : id;
-  return !phone.matches && text !== name && !values.some(({ table }) => table) &&
+  return !phone.matches && !announced && text !== name && !values.some(({ table }) => table) &&
     h("span.origin", { title: text }, text);
+}
+
+function unsavedMark({ saved, values }: Device): Content {
+  return saved === false &&
+    h("span.unsaved", null, values.some(({ table }) => table) ? "partly saved" : "not saved");
 }
 
 function deviceLine(device: Device): Content {
@@ -66,7 +73,7 @@ function deviceLine(device: Device): Content {
       stateDot(device),
       h("span.who", null, h("bdi", { title: name }, name), stateBadges(device), origin(device)),
       h("span.values", null, mainValues(device)),
-      h("span.day", null, plotted && dayPlot(plotted)),
+      h("span.day", null, plotted && dayPlot(plotted), unsavedMark(device)),
       h("span.battery", null, batteryGauge(device)),
       h("span.heard", null, ago(heard ?? device.dead_since)),
     ),
@@ -100,6 +107,12 @@ function searchField(): Content {
     spellcheck: "false",
     oninput: ({ target }: FieldEvent) => choose({ "devices.filter": target.value || undefined }),
   });
+}
+
+function historyOfListed({ matched }: DevicePage): Content {
+  const { filter, only } = chosen();
+  const whose = filter || only ? "the listed devices" : "all devices";
+  return maySave() && matched > 0 && historyButton(whose, { filter, only });
 }
 
 function whyEmpty({ counts, loading }: DevicePage): Content {
@@ -140,7 +153,12 @@ export function deviceList({ body, error }: Feed<DevicePage>): Content {
   return h(
     "section",
     { key: "devices", id: "devices", "aria-label": "Devices" },
-    h("div.title", null, h("h2", null, "Devices"), body && [narrowingButtons(body), searchField()]),
+    h(
+      "div.title",
+      null,
+      h("h2", null, "Devices"),
+      body && [narrowingButtons(body), searchField(), historyOfListed(body)],
+    ),
     h(
       "div.panel",
       null,

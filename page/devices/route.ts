@@ -7,9 +7,13 @@ export interface DeviceValue {
   /** A number is in its unit. */
   readonly value: number | boolean | string;
   readonly unit: string | null;
+  /** Only an announced number has these, until it is saved. They turn the payload into `value`. */
+  readonly scale?: number;
+  readonly offset?: number;
   readonly label?: string;
   /** True for the few values that the device's line shows. */
   readonly main: boolean;
+  readonly diagnostic?: true;
   /** True if it reports water, smoke or gas. */
   readonly hazard?: boolean;
   readonly topic: string;
@@ -32,6 +36,9 @@ export interface Device {
   readonly dead: "offline" | "silent" | null;
   readonly dead_since: string | null;
   readonly hidden: boolean;
+  readonly announced: boolean;
+  /** False if Keep history would save something. Null if there is nothing to keep, or it is not known. */
+  readonly saved: boolean | null;
   readonly low_battery: boolean;
   /** In percent. */
   readonly battery: number | null;

@@ -1,10 +1,20 @@
 // The parts of the lists of tables and rules, whose entries can be changed and removed.
 import { type Content, h } from "../dom.ts";
+import { some } from "../figures.ts";
 import { state, withQuery } from "../state.ts";
 import { section } from "../table.ts";
 
+/** A longer list begins folded. */
+export const MOST_UNFOLDED = 8;
+
+export function foldedIfLong(count: number, noun: string, list: Content): Content {
+  return count <= MOST_UNFOLDED
+    ? list
+    : h("details.fold", { key: noun }, h("summary", null, some(count, noun)), list);
+}
+
 export function entryButton(
-  label: "Change" | "Remove" | "Delete",
+  label: "Change" | "Remove" | "Remove all" | "Delete",
   what: string,
   onclick: () => void,
 ): Content {
@@ -31,4 +41,20 @@ export function itemList(id: string, title: string, items: Content[], empty: str
     ? h("ul.panel.saved", null, items)
     : h("p.panel.empty", null, empty);
   return section(id, title, undefined, list);
+}
+
+/** Draws a list to which Keep history may have added hundreds of entries. */
+export function removableList(
+  id: string,
+  title: string,
+  noun: string,
+  items: Content[],
+  removeAll: () => void,
+): Content {
+  return section(
+    id,
+    title,
+    items.length > 1 && entryButton("Remove all", `saved ${noun}s`, removeAll),
+    foldedIfLong(items.length, noun, h("ul.panel.saved", null, items)),
+  );
 }

@@ -18,7 +18,7 @@ import {
   whyNoLines,
   wouldExpand,
 } from "../edits.ts";
-import { bytes, exact, some } from "../figures.ts";
+import { exact, roughBytes, some } from "../figures.ts";
 import { feed, readAgain, state, withQuery } from "../state.ts";
 import { waiting } from "../table.ts";
 import { type ExampleField, tableDeviceMenu } from "./device_menu.ts";
@@ -124,7 +124,7 @@ function howToApply(
 }
 
 function sizeOf({ table_bytes, rollup_bytes }: FilterChoice): string {
-  return `about ${bytes(table_bytes + rollup_bytes).replace(/(?<=\d\d)\.\d/, "")}`;
+  return roughBytes(table_bytes + rollup_bytes);
 }
 
 function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): Content {

@@ -3,6 +3,7 @@ import { closedView, code, DELETING } from "../closed.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import {
+  type Edit,
   howToGetSave,
   isSavedTable,
   maySave,
@@ -17,7 +18,7 @@ import { feed, state } from "../state.ts";
 import { badge, section, waiting } from "../table.ts";
 import { receiversSection } from "./alert_receivers.ts";
 import { otherRules, savedRules } from "./alert_rules.ts";
-import { entryButton, entryLine, itemList, tableLink } from "./entries.ts";
+import { entryButton, entryLine, foldedIfLong, itemList, tableLink } from "./entries.ts";
 import { missingFile } from "./missing_file.ts";
 import { savedDevices } from "./saved_devices.ts";
 import { savedValues } from "./saved_values.ts";
@@ -36,11 +37,13 @@ function changeRetention({ table, retention_period }: SavedRetention): void {
   }));
 }
 
+const ROWS_STAY = "Then its rows stay in the database, and no retention deletes them. " +
+  "Saved lists the table with its size, and can delete it for good.";
+
 function afterLastRoute(table: string): string[] {
   return [
     `This is the last route of the table ${table}, which ${UNTIL_RESTART}.`,
-    "Then its rows stay in the database, and no retention deletes them. Saved lists the table " +
-    "with its size, and can delete it for good.",
+    ROWS_STAY,
     "To get it back, open one of its topics. The page suggests this table with its rows again.",
   ];
 }
@@ -59,6 +62,28 @@ function removeRoute({ table, filters }: SavedTable, filter: string): void {
   }));
 }
 
+function removeRoutes({ table, filters }: SavedTable): void {
+  const rules = savedFeed().body?.rules.filter(({ rule }) => rule.table === table) ?? [];
+  const changes = [
+    ...rules.map(({ name }): Edit => ({ change: "remove-rule", name })),
+    ...filters.map((filter): Edit => ({ change: "remove-route", table, filter })),
+  ];
+  const names = rules.map(({ name, rule }) => rule.title ? `${rule.title} (${name})` : name);
+  showEditForm(`Remove all ${some(filters.length, "route")} of ${table}?`, () => ({
+    fields: [
+      rules.length > 0 &&
+      h(
+        "p.warn",
+        null,
+        `This also removes its ${some(rules.length, "alert")}: ${names.join(", ")}.`,
+      ),
+      h("p", null, `The table ${UNTIL_RESTART}. ${ROWS_STAY}`),
+    ],
+    edit: { change: "several", changes },
+    done: () => notify(`The routes are removed. The table ${UNTIL_RESTART}.`),
+  }));
+}
+
 function retentionLine(subject: Content, kept: SavedRetention): Content {
   const { table, retention_period: period } = kept;
   const howLong = period === "none" ? "of any age" : `for ${period}`;
@@ -71,17 +96,25 @@ function retentionLine(subject: Content, kept: SavedRetention): Content {
 
 function tableItem(saved: SavedTable): Content {
   const { table, filters, rollups } = saved;
+  const heading = h("h3", null, tableLink(table));
+  const routes = filters.map((filter) =>
+    entryLine(
+      `route ${filter}`,
+      ["Stores ", code(filter)],
+      entryButton("Remove", `the route for ${filter}`, () => removeRoute(saved, filter)),
+    )
+  );
   return h(
     "li",
     { key: table },
-    h("h3", null, tableLink(table)),
-    filters.map((filter) =>
-      entryLine(
-        `route ${filter}`,
-        ["Stores ", code(filter)],
-        entryButton("Remove", `the route for ${filter}`, () => removeRoute(saved, filter)),
+    filters.length > 1
+      ? entryLine(
+        "table",
+        heading,
+        entryButton("Remove all", `routes of ${table}`, () => removeRoutes(saved)),
       )
-    ),
+      : heading,
+    foldedIfLong(routes.length, "route", routes),
     retentionLine("Keeps", saved),
     rollups.map((rollup) => retentionLine(`Its rollup ${rollup.table} keeps`, rollup)),
   );

@@ -2,8 +2,9 @@
 import { BARE_FIELD, isSameField } from "../../src/topics/descriptions.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
-import { savedFeed, type SavedValue, showEditForm } from "../edits.ts";
-import { entryButton, entryLine, itemList } from "./entries.ts";
+import { type Edit, savedFeed, type SavedValue, showEditForm } from "../edits.ts";
+import { some } from "../figures.ts";
+import { entryButton, entryLine, removableList } from "./entries.ts";
 
 /** Returns the saved entry that has the same topic, field and `by`. */
 export function savedEntry({ topic, field = BARE_FIELD, by }: SavedValue): SavedValue | undefined {
@@ -16,12 +17,27 @@ function valueName({ topic, field, by }: SavedValue): string {
   return `${field ? `${field} of ` : ""}${by ? `${by} on ` : ""}${topic}`;
 }
 
+export function removalOfValue({ topic, field, by }: SavedValue): Edit {
+  return { change: "remove-value", value: { topic, field, by } };
+}
+
 export function removeValue(saved: SavedValue): void {
-  const { topic, field, by } = saved;
   showEditForm(`Remove the description of ${valueName(saved)}?`, () => ({
     fields: h("p", null, "The value is shown raw again, unless a wider entry covers it."),
-    edit: { change: "remove-value", value: { topic, field, by } },
+    edit: removalOfValue(saved),
     done: () => notify("The description is removed."),
+  }));
+}
+
+function removeAll(values: readonly SavedValue[]): void {
+  showEditForm(`Remove all ${some(values.length, "description")}?`, () => ({
+    fields: h(
+      "p",
+      null,
+      "The values lose their saved names, units and labels. Their data and alerts stay.",
+    ),
+    edit: { change: "several", changes: values.map(removalOfValue) },
+    done: () => notify("The descriptions are removed."),
   }));
 }
 
@@ -47,5 +63,12 @@ function valueItem(saved: SavedValue): Content {
 
 export function savedValues(): Content {
   const { values } = savedFeed().body ?? {};
-  return values && itemList("saved-values", "Names and units", values.map(valueItem), "");
+  return values &&
+    removableList(
+      "saved-values",
+      "Names and units",
+      "description",
+      values.map(valueItem),
+      () => removeAll(values),
+    );
 }
