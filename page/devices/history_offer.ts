@@ -30,21 +30,23 @@ function headline({ chosen, unsaved, tables, bytes, changes }: HistoryOffer): Co
 }
 
 function tableItem({ table, is_new: isNew, filters, columns }: OfferedTable): Content {
-  const list = filters.map((filter, i) => [i > 0 && ", ", code(filter)]);
-  return h(
-    "li",
-    { key: table },
-    isNew ? "The new table " : "The table ",
-    h("strong", null, table),
-    filters.length > 0
-      ? [isNew ? " stores " : " also stores ", foldedIfLong(filters.length, "filter", list)]
-      : ` gets ${columns.length > 1 ? "the columns" : "the column"} ${columns.join(", ")}`,
-  );
+  const list = filters.map((filter) => [code(filter), " "]);
+  return [
+    h("dt", null, table, !isNew && " (exists)"),
+    h(
+      "dd",
+      null,
+      foldedIfLong(filters.length, "filter", list),
+      !isNew && columns.length > 0 &&
+        h("div", null, `Gets ${some(columns.length, "column")}: ${columns.join(", ")}`),
+    ),
+  ];
 }
 
 function tableList({ tables, row_days, rollup_days, wait_seconds }: HistoryOffer): Content {
   return tables.length > 0 && [
-    h("ul", { id: "offered-tables" }, tables.map(tableItem)),
+    h("h3", null, "Tables and their topics"),
+    h("dl", { id: "offered-tables" }, tables.map(tableItem)),
     h(
       "p.about",
       null,

@@ -12,12 +12,17 @@ function omission({ reason, devices }: Omission, lead: string): Content {
   return h(
     "div.omission",
     null,
-    h("p", null, lead && h("span.warn", null, lead), reason),
-    h("div.quiet", null, foldedIfLong(devices.length, "device", names)),
+    h(
+      "div",
+      null,
+      lead && h("span.warn", null, lead),
+      foldedIfLong(devices.length, "device", names),
+    ),
+    h("p.quiet", null, reason),
   );
 }
 
-/** @param lead stands before each reason */
+/** @param lead stands before the devices of each reason */
 export function omissions(all: readonly Omission[], lead = ""): Content {
   return all.map((each) => omission(each, lead));
 }

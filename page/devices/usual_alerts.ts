@@ -1,5 +1,5 @@
 // The alerts that Keep history offers, each with what it would watch.
-import type { OfferedAlert, JudgedDevice } from "../../src/operations/devices/history/answers.ts";
+import type { JudgedDevice, OfferedAlert } from "../../src/operations/devices/history/answers.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, some } from "../figures.ts";
 import { state } from "../state.ts";

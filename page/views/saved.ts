@@ -9,6 +9,7 @@ import {
   maySave,
   savedFeed,
   type SavedRetention,
+  type SavedRule,
   type SavedTable,
   showEditForm,
   textField,
@@ -62,14 +63,18 @@ function removeRoute({ table, filters }: SavedTable, filter: string): void {
   }));
 }
 
+function rulesOn(table: string): SavedRule[] {
+  return savedFeed().body?.rules.filter(({ rule }) => rule.table === table) ?? [];
+}
+
 function removeRoutes({ table, filters }: SavedTable): void {
-  const rules = savedFeed().body?.rules.filter(({ rule }) => rule.table === table) ?? [];
+  const rules = rulesOn(table);
   const changes = [
     ...rules.map(({ name }): Edit => ({ change: "remove-rule", name })),
     ...filters.map((filter): Edit => ({ change: "remove-route", table, filter })),
   ];
   const names = rules.map(({ name, rule }) => rule.title ? `${rule.title} (${name})` : name);
-  showEditForm(`Remove all ${some(filters.length, "route")} of ${table}?`, () => ({
+  showEditForm(`Remove all routes of ${table}?`, () => ({
     fields: [
       rules.length > 0 &&
       h(
@@ -107,7 +112,7 @@ function tableItem(saved: SavedTable): Content {
   return h(
     "li",
     { key: table },
-    filters.length > 1
+    filters.length + rulesOn(table).length > 1
       ? entryLine(
         "table",
         heading,
