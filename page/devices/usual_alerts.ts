@@ -50,14 +50,14 @@ function preview({ devices, watched_already: already, unwatched }: OfferedAlert)
 }
 
 function alertChoice(alert: OfferedAlert, ticked: Set<string>): Content {
-  const { kind, title, when, changes } = alert;
+  const { kind, title, when, changes, watched_already: already } = alert;
   const onchange = ({ target }: FieldEvent) => {
     if (target.checked) ticked.add(kind);
     else ticked.delete(kind);
     state.draw();
   };
   const disabled = changes.length === 0;
-  const checked = !disabled && ticked.has(kind);
+  const checked = disabled ? already > 0 : ticked.has(kind);
   return h(
     "div",
     { key: kind, id: `usual-${kind}` },

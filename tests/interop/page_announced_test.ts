@@ -89,6 +89,8 @@ Deno.test("an owner keeps the history of a house that announces itself", async (
     await browser.click("#diagnostics summary");
     await shows("#diagnostics", "Linkquality84 lqi.*Save…");
     await inspect("device", LAPTOP);
+    await browser.click("#diagnostics a:text-is('Save…')");
+    await shows("#keep-history:focus:has(#save-history)", "Keep the history");
   });
 
   await t.step("a phone has room for the button and the dialog", async () => {

@@ -190,11 +190,11 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
   await using browser = Browser.start();
   const open = opener(browser, site);
 
-  await t.step("a value without a unit has its name, and leads to Save", async () => {
+  await t.step("a value without a unit has its name, and leads to Keep history", async () => {
     await open("");
     await browser.until(
       ".device",
-      "<img src=x>detectedzigbee2mqtt/<img src=x>water_leak: true95 %",
+      "<img src=x>detectedzigbee2mqtt/<img src=x>water_leak: truenot saved95 %",
     );
     await browser.until("#devices li:first-child", "pumpoffline");
     assert.deepEqual(await browser.texts("#problems :text-is('Nothing needs attention.')"), []);
@@ -204,9 +204,10 @@ Deno.test("the overview of a site that saves nothing", async (t) => {
     await browser.until("#device-plots-list .reading", "412");
     await browser.click(".trail h2 a");
     await browser.click(".device:has-text('moisture 31')");
-    await browser.click("#device-plots-list a:text-is('Save…')");
-    await browser.until("#keep-history:focus", "Keep the history");
-    assert.ok((await browser.evaluate<string[]>(inSight("#keep-history button"))).includes("Save"));
+    await browser.click("#keep-devices");
+    await browser.until("#history-offer", "of 1 device.*garden/soil");
+    await browser.click("#confirm");
+    await browser.until("#notice", "The history of 1 device is kept");
     assert.deepEqual((await browser.heard()).complaints, []);
   });
 
