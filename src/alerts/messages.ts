@@ -1,5 +1,6 @@
 /** The topics and payloads in which alerts are announced. */
 import { topicLevelOf } from "../broker/topic_level.ts";
+import { claimsOf, type DeviceEntry } from "../config/resolve/devices.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { inOneLine, visible } from "../platform/text/visible.ts";
 import { utf8Length } from "../storage/record.ts";
@@ -48,6 +49,17 @@ export function alertPayloadOf(message: AlertMessage): Uint8Array {
 export function deviceText({ topic, by }: DeviceName): string {
   const name = by === undefined ? topic : `${by} on ${topic}`;
   return visible(name.length > LONGEST_NAME ? `${name.slice(0, LONGEST_NAME)}...` : name);
+}
+
+const claims = new WeakMap<readonly DeviceEntry[], ReturnType<typeof claimsOf>>();
+
+/** Is like `deviceText`, but puts the name that `devices` gives before a topic that lacks it. */
+export function namedDeviceText(device: DeviceName, entries?: readonly DeviceEntry[]): string {
+  const { name } = entries && claims.getOrInsertComputed(entries, claimsOf)(device.topic) || {};
+  const text = deviceText(device);
+  const isSaid = name === undefined ||
+    `/${device.topic}/`.toLowerCase().includes(`/${name.toLowerCase()}/`);
+  return isSaid ? text : `${inOneLine(name)} (${text})`;
 }
 
 /** Rounds down to the largest unit of which there are at least two. */

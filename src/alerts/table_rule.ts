@@ -4,7 +4,7 @@ import { isAlert } from "../topics/filter.ts";
 import { descriptionOf, meets, type ReadingValue, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { endExpected, expectListed } from "./listed_devices.ts";
-import { deviceText } from "./messages.ts";
+import { namedDeviceText } from "./messages.ts";
 import {
   afterReading,
   afterTime,
@@ -421,7 +421,7 @@ function termsOf(rule: AlertRule): WatchTerms {
       const about = descriptionOf(rule, device.topic, device.by);
       return sentenceOf(
         isBrief ? { ...rule, forMs: undefined } : rule,
-        deviceText(device),
+        namedDeviceText(device, rule.named),
         device.value,
         firing,
         about,

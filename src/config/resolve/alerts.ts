@@ -14,6 +14,7 @@ import {
 } from "../ingest/table.ts";
 import { type Block, routesByTable, routesIn, type Settings } from "../settings.ts";
 import { numberMeant } from "../values/reading.ts";
+import { type DeviceEntry, devicesOf } from "./devices.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { resolveTable } from "./table.ts";
 import { descriptionsOf } from "./values.ts";
@@ -51,6 +52,8 @@ export interface AlertRule
   readonly filters: readonly string[];
   /** The entries of `values` for the topics of the table, if there are any. */
   readonly described?: readonly ValueEntry[];
+  /** The entries of `devices` that have topics, if there are any. */
+  readonly named?: readonly DeviceEntry[];
 }
 
 /** A column of the table, or a key of the payloads if `type` is undefined. */
@@ -63,7 +66,7 @@ export interface RuleColumn {
 
 /** A table, and what its routes mean for the rules on it. */
 interface RoutedTable
-  extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters" | "described"> {
+  extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters" | "described" | "named"> {
   readonly table: IngestTable;
   readonly storesCleared: boolean;
 }
@@ -110,10 +113,15 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
   const block = settings.blocks.get("alerts");
   if (block === undefined) return undefined;
   const fields = fieldsOf(block, "alerts");
+  const named = devicesOf(settings).filter(({ topics }) => topics.length > 0);
   const tables = new Map(
     routedTables(settings).entries().map(([name, table]) => {
       const described = descriptionsOf(settings).touching(table.filters);
-      return [name, described.length > 0 ? { ...table, described } : table];
+      return [name, {
+        ...table,
+        ...described.length > 0 && { described },
+        ...named.length > 0 && { named },
+      }];
     }),
   );
   const rules = block.list("rules").map((rule) => resolveRule(rule, tables, fields));

@@ -1,3 +1,4 @@
+import { matches } from "../../topics/filter.ts";
 import type { Block, Settings } from "../settings.ts";
 
 /** An entry of `devices`, which overrules the guess about one line of the list of devices. */
@@ -37,4 +38,14 @@ function resolveDevice(entry: Block): DeviceEntry {
     hidden: entry.flag("hidden") === true,
     topics: entry.texts("topics"),
   };
+}
+
+/** Finds the entry whose `topics` have a topic. An exact one wins, and then the first. */
+export function claimsOf(
+  entries: readonly DeviceEntry[],
+): (topic: string) => DeviceEntry | undefined {
+  const all = entries.flatMap((entry) => entry.topics.map((filter) => [filter, entry] as const));
+  const exact = new Map(all.toReversed());
+  const wild = all.filter(([filter]) => /[+#]/.test(filter));
+  return (topic) => exact.get(topic) ?? wild.find(([filter]) => matches(filter, topic))?.[1];
 }

@@ -1,12 +1,11 @@
 /** Puts sources, alerts, announcements and the entries of `devices` together as the lines of the list. */
 import type { FiringAlert } from "../../alerts/alerts.ts";
 import { columnName } from "../../config/ingest/names.ts";
-import type { DeviceEntry } from "../../config/resolve/devices.ts";
+import { claimsOf, type DeviceEntry } from "../../config/resolve/devices.ts";
 import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
 import type { Steps } from "../../platform/async/steps.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { type Descriptions, plainField } from "../../topics/descriptions.ts";
-import { matches } from "../../topics/filter.ts";
 import type { DeviceIndex } from "./announced/device_index.ts";
 import { Homes } from "./announced/homes.ts";
 import { AnnouncedLine } from "./announced/line_values.ts";
@@ -38,14 +37,6 @@ const cellsOf = ({ by = {} }: DeviceSource) =>
 function partsOf(id: string): string[] {
   const [, before, name] = /^(.*?zigbee2mqtt)\/(.+)$/s.exec(id) ?? [];
   return name === undefined ? id.split("/") : [...before.split("/"), name];
-}
-
-/** Finds the entry whose `topics` have a topic. An exact one wins, and then the first. */
-function claimsOf(entries: readonly DeviceEntry[]): (topic: string) => DeviceEntry | undefined {
-  const all = entries.flatMap((entry) => entry.topics.map((filter) => [filter, entry] as const));
-  const exact = new Map(all.toReversed());
-  const wild = all.filter(([filter]) => /[+#]/.test(filter));
-  return (topic) => exact.get(topic) ?? wild.find(([filter]) => matches(filter, topic))?.[1];
 }
 
 /** Returns the sources that an alert is about. A device that has no row gets one. */
