@@ -101,7 +101,8 @@ export class ListMaker {
       scopesAllow(caller?.scopes, `/v1/operations/ingest/${layout.table}`)
     );
     const longest = this.gate.showsTopics(caller, MESSAGES) ? Infinity : PREVIEW_BYTES;
-    const rights = seesTopics ? { key, reads: caller?.reads, longest } : undefined;
+    const reads = caller?.reads;
+    const rights = seesTopics ? { key, reads, source: reads && settings, longest } : undefined;
     const { announced, lacksMessages, gaps } = await this.#read(rights, tables);
     const began = clock.monotonic();
     const messages = rights ? await this.#messages(rights) : [];

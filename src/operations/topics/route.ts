@@ -77,6 +77,11 @@ export class TopicsRoute {
     return this.#seen.overflowed || this.#loader.partlyRead.length > 0;
   }
 
+  /** True if `loadMessages` may have left out a retained announcement. */
+  get lacksRetained(): boolean {
+    return this.#seen.overflowed || this.#loader.hasDiscovery;
+  }
+
   /** Resolves when the retained messages and the channels' topics are in the tree. */
   loadMessages(): Promise<void> {
     return this.#loader.messages();

@@ -25,10 +25,17 @@ function once<T>(work: () => Promise<T>): () => Promise<T> {
     });
 }
 
+/** Home Assistant's announcements can outnumber the states of a house, which need the tree's room more. */
+const isDiscovery = (topic: string) =>
+  topic.endsWith("/config") && topic.includes("homeassistant/");
+
 export class TreeLoader {
   /** The channels that may have topics which the tree lacks. */
   partlyRead: readonly string[] = [];
-  readonly #newest = once(() => this.#readNewest());
+  /** True if `messages` has left out a retained announcement. */
+  hasDiscovery = false;
+  readonly #newest = once(() => this.#readNewest(false));
+  readonly #discovery = once(() => this.#readNewest(true));
   readonly #older = once(() => this.#readOlder());
 
   constructor(
@@ -40,21 +47,25 @@ export class TreeLoader {
   async all(): Promise<void> {
     if (await this.#newest()) await this.#readRows();
     await this.#older();
+    if (this.hasDiscovery) await this.#discovery();
   }
 
-  /** Leaves out the tables, for a caller that reads them itself. */
+  /** Leaves out the tables and the retained announcements, for a caller that reads them itself. */
   async messages(): Promise<void> {
     await this.#newest();
     await this.#older();
   }
 
   /** Returns false if the tree is full. */
-  async #readNewest(): Promise<boolean> {
+  async #readNewest(ofDiscovery: boolean): Promise<boolean> {
     const { clock } = this.broker.context;
     const pace = new Pace(clock);
     for await (const records of storedMessages(this.broker)) {
       const now = clock.wall();
       for (const { message: { topic, payload, timestamp } } of records) {
+        const waits = isDiscovery(topic) && this.broker.routes.holder(topic)?.kind !== "append";
+        this.hasDiscovery ||= waits;
+        if (waits !== ofDiscovery) continue;
         if (!this.seen.stored(topic, payload, toMilliseconds(ageOf(timestamp, now)) / 1_000)) {
           return false;
         }

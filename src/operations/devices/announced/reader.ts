@@ -1,6 +1,6 @@
 /**
- * Keeps what the announcements say, for as long as somebody asks for the list. The topic tree shows
- * which there are and which have changed. Storage has those that are too long for the tree.
+ * Keeps what the announcements say, for as long as somebody asks for the list. Storage has the
+ * retained ones. The topic tree has the others, and shows which have changed.
  */
 import { Pace } from "../../../platform/async/pace.ts";
 import { inSlices, type Steps } from "../../../platform/async/steps.ts";
@@ -27,7 +27,13 @@ const DEVICE_LIST = "/bridge/devices";
 /** No convention has longer topics. */
 const LONGEST_TOPIC = 512;
 
-const READS_AT_ONCE = 32;
+const READS_AT_ONCE = 64;
+
+/** A store is searched for announcements in batches, and only so far. */
+const LISTING = { batch: 1_000, most: 300_000 };
+
+/** The estimated size of a stored announcement. */
+const USUAL_BYTES = 1_000;
 
 /** Pauses with idle time let the garbage of large announcements be collected. */
 const PACE = { stretchMs: 6, pauseMs: 2 };
@@ -35,7 +41,7 @@ const PACE = { stretchMs: 6, pauseMs: 2 };
 /** The estimated memory of an announcement, and of each of its values and settings. */
 const BYTES = { announcement: 700, field: 300 };
 
-function isAnnouncement({ topic }: SeenTopic): boolean {
+function isAnnouncement(topic: string): boolean {
   if (topic.length > LONGEST_TOPIC) return false;
   return topic.endsWith("/config")
     ? DISCOVERY.test(topic) || TASMOTA.test(topic)
@@ -51,7 +57,8 @@ interface ReadMessage {
   readonly ofTasmota?: AnnouncedKeys;
 }
 
-const stampOf = ({ messages, at, since }: SeenTopic) => `${messages} ${at} ${since}`;
+/** It is empty for a topic that has had no message since the start. */
+const stampOf = (seen?: SeenTopic) => seen?.messages ? `${seen.messages} ${seen.since}` : "";
 
 function* parse(topic: string, payload: Uint8Array): Steps<Omit<ReadMessage, "stamp" | "bytes">> {
   if (topic.endsWith(DEVICE_LIST)) {
@@ -72,12 +79,15 @@ export interface TopicRights {
   /** Equal for callers with the same rights. */
   readonly key: string;
   readonly reads?: (topic: string) => boolean;
+  /** Is replaced whenever `reads` may give other answers. */
+  readonly source?: object;
   /** The most bytes of a payload. */
   readonly longest: number;
 }
 
 interface MadeIndex {
   readonly version: number;
+  readonly source: TopicRights["source"];
   readonly making: Promise<DeviceIndex>;
   last: DeviceIndex | undefined;
 }
@@ -97,7 +107,9 @@ function narrowed(all: Announcement, reads: (topic: string) => boolean): Announc
 
 export class AnnouncementReader {
   readonly #read = new Map<string, ReadMessage>();
-  readonly #unread = new Set<SeenTopic>();
+  /** The topics to read, with their estimated sizes. */
+  readonly #unread = new Map<string, number>();
+  #listing: Promise<void> | undefined;
   /** By the keys of the rights. */
   readonly #indexes = new Map<string, MadeIndex>();
   /** Counts the changes of `#read`. */
@@ -105,8 +117,11 @@ export class AnnouncementReader {
   #reading: Promise<void> | undefined;
   /** Why an announcement could not be read since the last answer. */
   #failure: unknown;
+  readonly #pace: Pace;
 
-  constructor(private readonly broker: OperationsCore, private readonly tree: TopicsRoute) {}
+  constructor(private readonly broker: OperationsCore, private readonly tree: TopicsRoute) {
+    this.#pace = new Pace(broker.context.clock, PACE.stretchMs, PACE.pauseMs);
+  }
 
   get bytes(): number {
     return this.#read.values().flatMap(({ announcements }) => announcements).reduce(
@@ -116,54 +131,68 @@ export class AnnouncementReader {
     );
   }
 
-  /** Finds the announcements that have changed in the tree. Returns how many bytes are unread. */
+  /** Finds the announcements that are new or have changed. Returns how many bytes are unread. */
   async look(): Promise<number> {
-    const gone = new Set(this.#read.keys());
-    let bytes = 0;
+    await (this.#listing ??= this.#listStored().catch((error) => {
+      this.#listing = undefined;
+      throw error;
+    }));
     await this.tree.visitKnown((seen) => {
-      if (!gone.delete(seen.topic) && !isAnnouncement(seen)) return;
-      if (this.#read.get(seen.topic)?.stamp === stampOf(seen)) return;
-      this.#unread.add(seen);
-      bytes += seen.bytes;
+      const { topic, messages, bytes } = seen;
+      const read = this.#read.get(topic);
+      const isNew = read ? messages > 0 && read.stamp !== stampOf(seen) : isAnnouncement(topic);
+      if (isNew) this.#unread.set(topic, bytes);
     });
-    for (const topic of gone) this.#read.delete(topic);
-    this.#version += gone.size;
-    return bytes;
+    return this.#unread.values().reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  async #listStored(): Promise<void> {
+    if (!this.tree.lacksRetained) return;
+    const { routes, retained } = this.broker;
+    const channels = [...routes.placements()].map(({ channel }) => channel.store);
+    for (const store of new Set([retained, ...channels])) {
+      if (store.kind !== "latest" || store.size() === 0) continue;
+      const scan = store.topics([]);
+      for (let count = 0; count < LISTING.most; count += LISTING.batch) {
+        const topics = await scan.next(LISTING.batch);
+        if (topics.length === 0) break;
+        for (const topic of topics.filter(isAnnouncement)) this.#unread.set(topic, USUAL_BYTES);
+        await this.#pace.yieldIfDue();
+      }
+    }
   }
 
   readOn(): Promise<void> {
     return this.#reading ??= this.#readOn().finally(() => this.#reading = undefined);
   }
 
-  #pace(): Pace {
-    return new Pace(this.broker.context.clock, PACE.stretchMs, PACE.pauseMs);
-  }
-
   async #readOn(): Promise<void> {
-    const pace = this.#pace();
     while (this.#unread.size > 0) {
-      const batch = this.#unread.values().take(READS_AT_ONCE).toArray();
-      const stamps = batch.map(stampOf);
+      const topics = this.#unread.keys().take(READS_AT_ONCE).toArray();
+      const stamps = topics.map((topic) => stampOf(this.tree.last(topic)));
       const payloads = await Promise.all(
-        batch.map((seen) => this.#payloadOf(seen).catch((error) => void (this.#failure = error))),
+        topics.map((topic) =>
+          this.#payloadOf(topic).catch((error) => void (this.#failure = error))
+        ),
       );
-      for (const [i, seen] of batch.entries()) {
+      for (const [i, topic] of topics.entries()) {
         const payload = payloads[i];
-        if (payload !== undefined) {
-          const read = await inSlices(parse(seen.topic, payload), pace);
-          this.#read.set(seen.topic, { ...read, stamp: stamps[i], bytes: payload.length });
+        if (payload === undefined) this.#listing = undefined;
+        else {
+          const read = await inSlices(parse(topic, payload), this.#pace);
+          this.#read.set(topic, { ...read, stamp: stamps[i], bytes: payload.length });
           this.#version++;
         }
-        this.#unread.delete(seen);
-        await pace.yieldIfDue();
+        this.#unread.delete(topic);
+        await this.#pace.yieldIfDue();
       }
     }
   }
 
-  async #payloadOf(seen: SeenTopic): Promise<Uint8Array> {
-    if (seen.payload.length === seen.bytes) return seen.payload.slice();
-    const stored = await currentValue(this.broker, seen.topic);
-    return stored?.message.payload ?? new Uint8Array();
+  async #payloadOf(topic: string): Promise<Uint8Array> {
+    const seen = this.tree.last(topic);
+    if (seen && seen.payload.length === seen.bytes) return seen.payload.slice();
+    return (await currentValue(this.broker, topic))?.message.payload ?? new Uint8Array();
   }
 
   /**
@@ -174,17 +203,20 @@ export class AnnouncementReader {
     await this.readOn();
     if (this.#failure !== undefined) report(this.#failure);
     this.#failure = undefined;
-    let made = this.#indexes.get(rights.key);
-    if (made?.version !== this.#version) {
-      const making = inSlices(this.#index(rights), this.#pace());
-      this.#indexes.set(rights.key, made = { version: this.#version, making, last: made?.last });
+    const { key, source } = rights;
+    let made = this.#indexes.get(key);
+    if (made?.version !== this.#version || made.source !== source) {
+      const making = inSlices(this.#index(rights), this.#pace);
+      made = { version: this.#version, source, making, last: this.known(rights) };
+      this.#indexes.set(key, made);
     }
     return made.last = await made.making;
   }
 
   /** Returns the devices as they last were for such a caller. */
-  known({ key }: TopicRights): DeviceIndex | undefined {
-    return this.#indexes.get(key)?.last;
+  known({ key, source }: TopicRights): DeviceIndex | undefined {
+    const made = this.#indexes.get(key);
+    return made?.source === source ? made?.last : undefined;
   }
 
   *#index({ reads, longest }: TopicRights): Steps<DeviceIndex> {
