@@ -1,0 +1,277 @@
+/** Keep history: its offer, and what follows from saving that. */
+import assert from "node:assert/strict";
+import { InProcessServer, MINUTE, rulesOf, type Sent } from "../../support/server.ts";
+import { until } from "../../support/wait.ts";
+import { PageRequests } from "../saved/page_requests.ts";
+import {
+  BATTERY,
+  binary,
+  entity,
+  linesByName,
+  listed,
+  numeric,
+  retained,
+  sensor,
+  tasmota,
+  zigbeeList,
+} from "./announcing.ts";
+
+class Site {
+  readonly page: PageRequests;
+
+  constructor(readonly server: InProcessServer) {
+    this.page = new PageRequests(server.operationsPort);
+  }
+
+  async offer(query = {}) {
+    await listed(this.server);
+    return await this.page.get("devices/history", query);
+  }
+
+  /** Saves the offer with all of its alerts, and returns it. */
+  async keep(query = {}) {
+    const offer = await this.offer(query);
+    const changes = [offer, ...offer.alerts].flatMap((each) => each.changes);
+    // The check of retention goes by the machine's clock, which is ahead of the broker's.
+    await this.page.change("several", { changes, retained: true, delete_rows: true });
+    await this.server.rulesHaveRead();
+    return offer;
+  }
+
+  async unsaved(): Promise<string[]> {
+    return (await listed(this.server)).flatMap(({ name, saved }) => saved === false ? name : [])
+      .sort();
+  }
+
+  /** Returns the texts of the alerts once the rule on dead devices has waited. */
+  async alerts(): Promise<string[]> {
+    this.server.time.passAtOnce(3 * MINUTE);
+    return (await this.server.answer("alerts")).alerts.map(({ text }) => text).sort();
+  }
+}
+
+const start = (more = "") => InProcessServer.start({ editsFile: "edits.yaml", more });
+const namesIn = (omissions) =>
+  omissions.flatMap(({ devices }) => devices.map(({ name }) => name)).sort();
+
+const WET = { dev_cla: "moisture", val_tpl: undefined };
+
+const HOUSE: Sent[] = [
+  zigbeeList({
+    sink: [binary("water_leak"), BATTERY],
+    bath: [binary("water_leak"), BATTERY],
+    door: [binary("contact", false), numeric("battery", "V")],
+  }),
+  ...tasmota("t1", "0200000000A1", { ENERGY: { Power: 0 } }, { dn: "Kettle" }),
+  ...tasmota("t2", "0200000000A2", { ENERGY: { Power: 0 } }),
+  ...tasmota("shed", "0200000000A3", { DS: { Temperature: 0 }, TempUnit: "C" }, { dslp: 1 }),
+  sensor("freezer", "t", "°C", { val_tpl: "{{ value_json.t / 60 }}" }),
+  sensor("radio", "ok", "%", { dev_cla: "battery", val_tpl: "{{ value_json.ok * 99 + 1 }}" }),
+  sensor("solar", "charge", "%", { dev_cla: "battery" }),
+  sensor("solar", "power", "W"),
+  entity("binary_sensor", "w1", "wet", { ...WET, stat_t: "node/w1/state" }),
+  entity("binary_sensor", "w2", "wet", { ...WET, stat_t: "node/w2/state" }),
+];
+
+const HEALTHY: Sent[] = [
+  ...["sink", "bath"].map((
+    name,
+  ): Sent => [`zigbee2mqtt/${name}`, { water_leak: false, battery: 90 }]),
+  ["zigbee2mqtt/door", { contact: false, battery: 3 }],
+  ...["t1", "t2"].map((name) => retained(`tele/${name}/LWT`, "Online")),
+  ["tele/t1/SENSOR", { ENERGY: { Power: 5 } }],
+  retained("tele/shed/LWT", "Offline"),
+  retained("lab/freezer", { t: -1_200 }),
+  ["lab/radio", { ok: 1 }],
+  ["lab/solar", { charge: 5, power: 0 }],
+  ["node/w1/state", "OFF"],
+  retained("diy/sauna/status", "online"),
+  ["diy/sauna/temp", "19"],
+];
+
+Deno.test("the history of a house", async (test) => {
+  const rule = rulesOf(test);
+  await using server = await start();
+  const site = new Site(server);
+  await server.publish(...HOUSE, ...HEALTHY);
+
+  await rule("the offer names whose death it cannot see, and saves nothing itself", async () => {
+    const { alerts, bytes, chosen, unsaved } = await site.offer();
+    assert.deepEqual([chosen, unsaved, bytes > 0], [12, 12, true]);
+    assert.deepEqual(alerts.map(({ kind }) => kind), ["dead", "battery", "moisture"]);
+    const [dead, battery] = alerts;
+    assert.deepEqual(namesIn([dead]), ["Kettle", "sauna", "t2"]);
+    const zigbee = dead.unwatched.filter(({ reason }) => /availability\.enabled/.test(reason));
+    assert.deepEqual(namesIn(zigbee), ["bath", "door", "sink"]);
+    assert.deepEqual([namesIn([battery]), namesIn(battery.unwatched)], [["RADIO", "bath", "sink"], [
+      "SOLAR",
+    ]]);
+    assert.equal((await site.unsaved()).length, 12);
+  });
+
+  await rule("one device is saved alone, and the others then share its table", async () => {
+    const { tables } = await site.keep({ filter: "sink" });
+    assert.deepEqual(tables.map(({ table, filters }) => [table, filters]), [["zigbee2mqtt", [
+      "zigbee2mqtt/sink",
+    ]]]);
+    assert.ok(!(await site.unsaved()).includes("sink"));
+    const all = await site.keep();
+    assert.deepEqual(all.tables.filter(({ is_new }) => !is_new).map(({ table }) => table), [
+      "zigbee2mqtt",
+    ]);
+    assert.deepEqual(await site.unsaved(), []);
+    const again = await site.offer();
+    assert.deepEqual([again, ...again.alerts].flatMap(({ changes }) => changes), []);
+  });
+
+  await rule("a healthy house raises no alert, nor does a lamp that comes later", async () => {
+    await server.publish(...HEALTHY, ["node/lamp/state", "ON"]);
+    assert.deepEqual(await site.alerts(), []);
+    await until("the rollup", () => {
+      server.time.passAtOnce(MINUTE);
+      return server.sql("SELECT max(t_max) FROM lab_hourly")[0] === -1_200;
+    });
+  });
+
+  await rule("a later announcement changes neither the file nor a saved value", async () => {
+    const file = () => Deno.readTextFileSync(`${server.place.directory}/edits.yaml`);
+    const before = file();
+    await server.publish(
+      sensor("freezer", "t", "K", {
+        val_tpl: "{{ value_json.t - 30 }}",
+        dev: { ids: "x", name: "Oven" },
+      }),
+      entity("binary_sensor", "w1", "wet", {
+        ...WET,
+        stat_t: "node/w1/state",
+        pl_on: "OFF",
+        pl_off: "ON",
+      }),
+    );
+    const { FREEZER, W1, Oven } = await linesByName(server);
+    assert.deepEqual([FREEZER, W1, Oven], ["ok t=-20°C", "ok wet=false/dry", undefined]);
+    assert.equal(file(), before);
+  });
+
+  await rule("each trouble raises its alert, with the device's name", async () => {
+    await server.publish(
+      ["zigbee2mqtt/bath", { water_leak: true, battery: 9 }],
+      ["lab/radio", { ok: 0 }],
+      ["node/w2/state", "ON"],
+      retained("tele/t1/LWT", "Offline"),
+      retained("diy/sauna/status", "offline"),
+    );
+    assert.deepEqual(await site.alerts(), [
+      'Dead device: Kettle (tele/t1/LWT) is "Offline", and has been for 2m.',
+      'Dead device: diy/sauna/status is "offline", and has been for 2m.',
+      "Leak: Water leak of zigbee2mqtt/bath is wet.",
+      "Leak: wet of node/w2/state is wet.",
+      "Low battery: Battery of zigbee2mqtt/bath is 9 %, below 10 %.",
+      "Low battery: ok of lab/radio is 1 %, below 10 %.",
+    ]);
+  });
+
+  await rule("a removed table comes back with its rows, also after a restart", async () => {
+    for (const restarts of [false, true]) {
+      const { tables, rules } = await site.page.get("edits");
+      await site.page.change("several", {
+        changes: [
+          ...rules.filter(({ rule }) => rule.table === "lab").map(({ name }) => ({
+            change: "remove-rule",
+            name,
+          })),
+          ...tables.find(({ table }) => table === "lab").filters
+            .map((filter) => ({ change: "remove-route", table: "lab", filter })),
+        ],
+      });
+      if (restarts) await server.restart();
+      assert.ok((await site.unsaved()).includes("FREEZER"));
+      const rows = server.sql("SELECT count(*) FROM lab");
+      const back = (await site.keep()).tables.filter(({ table }) => table.startsWith("lab"));
+      assert.deepEqual(back.map(({ table, is_new }) => [table, is_new]), [["lab", false]]);
+      assert.deepEqual(server.sql("SELECT count(*) FROM lab"), rows);
+    }
+  });
+});
+
+Deno.test("on a site with its own file, its tables, values and rules stay in use", async () => {
+  await using server = await start(`ingest:
+  routes:
+    - {filter: zigbee2mqtt/+, table: zigbee}
+    - {filter: lab/+, table: lab, columns: {power: REAL}}
+values:
+  - {topic: lab/+, field: t, unit: K}
+alerts:
+  rules:
+    leak: {table: zigbee, value: water_leak, equals: true}\n`);
+  const site = new Site(server);
+  await server.publish(...HOUSE, ...HEALTHY);
+  const { tables, changes, alerts } = await site.keep();
+  assert.deepEqual(tables.map(({ table }) => table).filter((name) => /^(lab|zigbee)/.test(name)), [
+    "lab2",
+  ]);
+  assert.ok(!changes.some(({ value }) => value?.field === "t"));
+  assert.equal(alerts.find(({ kind }) => kind === "moisture").watched_already, 2);
+  await server.publish(...HEALTHY, ["zigbee2mqtt/sink", { water_leak: false, battery: 2 }]);
+  assert.deepEqual(await site.alerts(), [
+    "Low battery: Battery of zigbee2mqtt/sink is 2 %, below 10 %.",
+  ]);
+});
+
+Deno.test("odd devices", async (test) => {
+  const rule = rulesOf(test);
+  await using server = await start();
+  const site = new Site(server);
+
+  await rule("more than 32 values take further tables", async () => {
+    const fields = Array.from({ length: 70 }, (_, i) => `v${i}`);
+    await server.publish(...fields.map((field) => sensor("wide", field, "W")));
+    const { tables } = await site.keep();
+    assert.deepEqual(tables.map(({ columns }) => columns.length), [32, 32, 6]);
+    await server.publish(["lab/wide", Object.fromEntries(fields.map((field) => [field, 1]))]);
+    await until("a column for each value", async () => {
+      const [{ values }] = await listed(server, "id=announced/wide");
+      return values.length === 70 && values.every(({ column }) => column);
+    });
+  });
+
+  await rule("what cannot be saved is named, and any text stays text", async () => {
+    const odd = (field: string, keys: object) => sensor("odd", field, "${env:HOME}", keys);
+    await server.publish(
+      odd("hash", { stat_t: "lab/#" }),
+      odd("system", { stat_t: "$SYS/broker/uptime" }),
+      odd("quote", { val_tpl: `{{ value_json['a"b'] }}` }),
+      odd("doc", { name: "a: b\n#c *d", dev: { ids: "odd", name: "=1+1\u0000 <b>" } }),
+      odd("again", { val_tpl: "{{ value_json.doc * 2 }}", ent_cat: undefined }),
+      odd("guard", { val_tpl: "{% if 0 < value_json.g < 9 %}{{ value_json.g }}{% endif %}" }),
+      odd("order", {}),
+    );
+    const { left_out, changes } = await site.keep();
+    assert.equal(left_out.flatMap(({ devices }) => devices[0].values).length, 5);
+    assert.ok(!/"(filter|topic)s?":\[?"[^"]*[#$]/.test(JSON.stringify(changes)));
+    await server.restart();
+    const { values } = await site.page.get("edits");
+    assert.equal(values.find(({ field }) => field === "order").unit, "${env:HOME}");
+  });
+
+  await rule("several changes are made together or not at all", async () => {
+    const before = await site.page.get("edits");
+    const value = { change: "set-value", value: { topic: "a", unit: "V" } };
+    const bad = { change: "add-rule", name: "r", rule: { table: "none", value: "a", above: 1 } };
+    await assert.rejects(site.page.change("several", { changes: [value, bad] }), /400 .*no table/);
+    await assert.rejects(site.page.change("several", { changes: [{ change: "put-back" }] }), /400/);
+    assert.deepEqual(await site.page.get("edits"), before);
+  });
+
+  await rule("an offer that the file cannot hold says so", async () => {
+    const exposes = Array.from(
+      { length: 30 },
+      (_, i) => numeric(`n${i}`, "W", { label: "x".repeat(190) + i }),
+    );
+    await server.publish(
+      zigbeeList(Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`d${i}`, exposes]))),
+    );
+    assert.match((await site.offer()).refusal, /holds 256 KiB/);
+    assert.equal((await site.offer({ filter: "d39" })).refusal, null);
+  });
+});
