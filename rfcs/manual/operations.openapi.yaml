@@ -228,7 +228,7 @@ paths:
         - {$ref: "#/components/parameters/page"}
         - {$ref: "#/components/parameters/filter"}
         - {name: only, in: query, schema: {enum: [firing, dead, low_battery, hidden]}}
-        - {name: id, in: query, description: "One device, with up to 200 values instead of 12.", schema: {type: string}}
+        - {name: id, in: query, description: "One device, with up to 200 values instead of 12 or its announced ones.", schema: {type: string}}
         - {name: day, in: query, description: "With true, the first 200 rows have the last 24 hours of their first value, if it is saved.", schema: {type: boolean}}
       responses:
         "200":
@@ -251,6 +251,8 @@ paths:
                         dead: {enum: [offline, silent, null], description: It is set also while the device fires.}
                         dead_since: {type: [string, "null"]}
                         hidden: {type: boolean}
+                        announced: {type: boolean}
+                        saved: {type: [boolean, "null"], description: "False if Keep history has something to save. Null if there is nothing, or without the scope of config."}
                         low_battery: {type: boolean}
                         battery: {type: [number, "null"], description: In percent.}
                         last_heard: {type: [string, "null"]}
@@ -263,8 +265,11 @@ paths:
                             required: [name, value, unit]
                             properties:
                               name: {type: string}
-                              value: {description: "A number is in its unit. An invalid value is null."}
+                              value: {description: "A number is in its unit. An invalid value is null. An announced binary value is true for on."}
                               unit: {type: [string, "null"]}
+                              scale: {type: number, description: "With offset, an announced conversion that values lacks."}
+                              offset: {type: number}
+                              diagnostic: {type: boolean}
                               label: {type: string}
                               main: {type: boolean}
                               hazard: {type: boolean, description: "It reports water, smoke or gas."}
@@ -285,6 +290,39 @@ paths:
                   loading: {type: boolean, description: "Stored messages or rows are still being read, so ask again."}
                   overflowed: {type: boolean, description: Some devices may be missing.}
                   unreadable: {type: object, description: "Why a table could not be read, by its name. The empty name stands for stored messages."}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/devices/history:
+    get:
+      tags: [monitoring]
+      summary: Get the offer of Keep history for one device, or for all that the list would have.
+      description: >-
+        It needs the rights of Save, and changes nothing. Post its changes to edits as `several`, followed by those of the alerts
+        that you want. The status is 503 while announcements are being read.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {name: only, in: query, schema: {enum: [firing, dead, low_battery, hidden]}}
+        - {name: id, in: query, schema: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [chosen, unsaved, tables, bytes, left_out, changes, alerts, refusal]
+                properties:
+                  chosen: {type: number}
+                  unsaved: {type: number, description: The devices for which the changes save something.}
+                  tables: {type: array, items: {type: object}, description: The filters and columns that each table gains.}
+                  bytes: {type: number, description: The estimated growth of the database.}
+                  row_days: {type: number}
+                  rollup_days: {type: number}
+                  wait_seconds: {type: number}
+                  left_out: {type: array, items: {type: object}, description: "The main values that get no history or no unit, by the reason."}
+                  changes: {type: array, items: {type: object}}
+                  alerts: {type: array, items: {type: object}, description: "For each kind, its changes and the devices that it would and could not watch."}
+                  refusal: {type: [string, "null"], description: Why the changes cannot be saved.}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/groups:
@@ -1543,7 +1581,7 @@ paths:
       summary: Save one change of a route, a retention, a rule, a value or a device, and apply it.
       description: >-
         It needs the same rights as deleting data. A refusal has a `reason`, and its `error` is invalid, not_found, conflict,
-        deletes_rows or not_stored. The body may have 64 KiB.
+        deletes_rows or not_stored. A change may have 64 KiB, and several 512 KiB.
       requestBody:
         required: true
         content:
@@ -1552,7 +1590,7 @@ paths:
               type: object
               required: [change]
               properties:
-                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, set-value, remove-value, set-device, remove-device, put-back, discard-copy, delete-table]}
+                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, set-value, remove-value, set-device, remove-device, several, put-back, discard-copy, delete-table]}
                 route:
                   type: object
                   description: >-
@@ -1572,10 +1610,11 @@ paths:
                   description: >-
                     For set-device and remove-device, an entry of devices. set-device changes only the keys that it names. An empty
                     name or topics, or hidden as false, removes that key. If the configuration has the id, the status is 409.
+                changes: {type: array, items: {type: object}, description: "For several, changes that are made in order, all or none. It takes those up to remove-device, except replace-rule."}
                 retained:
                   type: boolean
                   description: >-
-                    For add-route, add-rule, replace-rule and put-back. The saved tables of the change get each retained message that is
+                    For add-route, add-rule, replace-rule, several and put-back. The saved tables of the change get each retained message that is
                     newer than its topic's last row.
                 delete_rows: {type: boolean, description: "Allows delete-table or a shorter retention, which are otherwise refused with deletes_rows."}
       responses:
