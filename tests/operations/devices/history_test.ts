@@ -105,6 +105,7 @@ Deno.test("the history of a house", async (test) => {
     assert.deepEqual(namesIn(zigbee), ["bath", "door", "sink"]);
     assert.deepEqual([namesIn([battery]), namesIn(battery.unwatched)], [["RADIO", "bath", "sink"], [
       "SOLAR",
+      "door",
     ]]);
     assert.equal((await site.unsaved()).length, 12);
   });
@@ -119,6 +120,7 @@ Deno.test("the history of a house", async (test) => {
     assert.deepEqual(all.tables.filter(({ is_new }) => !is_new).map(({ table }) => table), [
       "zigbee2mqtt",
     ]);
+    assert.deepEqual(all.tables.find(({ is_new }) => !is_new).filters, ["zigbee2mqtt/+"]);
     assert.deepEqual(await site.unsaved(), []);
     const again = await site.offer();
     assert.deepEqual([again, ...again.alerts].flatMap(({ changes }) => changes), []);
@@ -274,4 +276,18 @@ Deno.test("odd devices", async (test) => {
     assert.match((await site.offer()).refusal, /holds 256 KiB/);
     assert.equal((await site.offer({ filter: "d39" })).refusal, null);
   });
+});
+
+Deno.test("a rule for all devices of a kind replaces that of the first, and rows are not doubled", async () => {
+  await using server = await start();
+  const site = new Site(server);
+  const exposes = [binary("water_leak")];
+  await server.publish(zigbeeList({ sink: exposes, bath: exposes, cellar: exposes }));
+  await site.keep({ filter: "sink" });
+  await site.keep();
+  const { rules } = await site.page.get("edits");
+  assert.deepEqual(rules.map(({ rule }) => rule.topic), ["zigbee2mqtt/+"]);
+  await server.publish(["zigbee2mqtt/sink", { water_leak: true }]);
+  assert.equal((await site.alerts()).length, 1);
+  assert.deepEqual(server.sql("SELECT count(*) FROM zigbee2mqtt"), [1]);
 });

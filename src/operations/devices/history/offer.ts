@@ -25,7 +25,7 @@ import { RulePlan } from "./rule_plan.ts";
 import { type PlannedTable, TablePlan } from "./table_plan.ts";
 import { documentIn, LineWishes, type WishContext } from "./wishes.ts";
 
-/** What a topic is taken to send before it has been heard. Tasmota reports at this rate. */
+/** What a topic is taken to send before it has been heard twice. Tasmota reports at this rate. */
 const UNHEARD = { perDay: 288, bytes: 200 };
 
 /** A status changes seldom, however new its topic is. */
@@ -108,7 +108,7 @@ export class OfferMaker {
     const changes: SingleChange[] = [];
     let bytes = 0;
     for (const table of plan.tables.filter(({ topics, added }) => topics.size + added.length > 0)) {
-      const filters = yield* finder.filtersFor(table.topics, () => true);
+      const filters = yield* finder.filtersFor(table.topics, (topic) => !table.hasHad(topic));
       changes.push(...this.#routesOf(table, filters));
       const columns = (table.state === "new" ? table.columns : table.added).map(({ name }) => name);
       tables.push({ table: table.name, is_new: table.state === "new", filters, columns });
@@ -153,7 +153,8 @@ export class OfferMaker {
     let sum = 0;
     for (const topic of new Set([...topics.keys(), ...numbers.keys()])) {
       const seen = tree.last(topic);
-      const heard = seen?.messages ? 86_400 * seen.perSecond(tree.now) : UNHEARD.perDay;
+      const counted = seen?.messages ? 86_400 * seen.perSecond(tree.now) : Infinity;
+      const heard = seen && seen.messages > 1 ? counted : Math.min(counted, UNHEARD.perDay);
       const perDay = Math.min(heard, this.#statuses.has(topic) ? MOST_STATUSES_A_DAY : Infinity);
       const row = (seen?.bytes ?? UNHEARD.bytes) + usual.ROW_BYTES + 2 * topic.length;
       const bucket = usual.VALUE_BYTES * (numbers.get(topic) ?? 0) +

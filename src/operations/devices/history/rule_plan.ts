@@ -1,6 +1,7 @@
 /** Writes the usual alerts as ordinary rules. */
 import { isDeepStrictEqual } from "node:util";
-import type { SingleChange } from "../../../config/edits/change.ts";
+import { type SavedKeys, type SingleChange, writtenKeys } from "../../../config/edits/change.ts";
+import { savedRules } from "../../../config/edits/saved.ts";
 import { ruleColumn } from "../../../config/resolve/alerts.ts";
 import { type Block, rulesIn, type Settings } from "../../../config/settings.ts";
 import { writeDuration } from "../../../config/values/units.ts";
@@ -75,6 +76,17 @@ export class RulePlan {
     );
   }
 
+  /** Returns the saved rules that have just these keys and a topic, by that. A wider rule replaces them. */
+  #twins(keys: SavedKeys): Map<string, string> {
+    const texts = Object.fromEntries(Object.entries(keys).map(([key, each]) => [key, `${each}`]));
+    return new Map(
+      savedRules(this.parts.settings).flatMap((rule) => {
+        const { topic, ...others } = writtenKeys(rule);
+        return topic && isDeepStrictEqual(others, texts) ? [[`${topic}`, rule.name] as const] : [];
+      }),
+    );
+  }
+
   *#rulesFor(kind: AlertKind, alerts: readonly AlertOfLine[]): Steps<SingleChange[]> {
     const { plan, finder, feeds } = this.parts;
     const [stem, title, , periods] = USUAL[kind];
@@ -87,19 +99,28 @@ export class RulePlan {
       // A wildcard also takes devices that come later, for which `ON` may mean anything.
       const isCertain = (filter: string) =>
         kind === "dead" ? key === "equals" : isSign(fieldName(filter, fieldOf(first.path)));
-      const filters = yield* finder.filtersFor(
-        new Map(alike.map(({ value, line }) => [value.topic, line])),
-        (topic) => feeds(table, topic, first.path),
-        isCertain,
-      );
       const condition = key === "silent_for"
         ? { silent_for: writeDuration(value) }
         : { [key]: typeof value === "number" ? value : `${value}`, ...periods };
+      const keys = { value: column, ...condition };
+      const twins = this.#twins({ title, table, ...keys });
+      const filters = yield* finder.filtersFor(
+        new Map(alike.map(({ value, line }) => [value.topic, line])),
+        (topic) => !twins.has(topic) && feeds(table, topic, first.path),
+        isCertain,
+      );
+      for (const [topic, name] of twins) {
+        const isTaken = filters.some((filter) => covers(filter, topic));
+        if (isTaken) changes.push({ change: "remove-rule", name });
+      }
       for (const topic of filters) {
         const name = numbered(stem, (name) => this.#names.has(name));
         this.#names.add(name);
-        const rule = { title, table, topic, value: column, ...condition };
-        yield void changes.push({ change: "add-rule", name, rule });
+        yield void changes.push({
+          change: "add-rule",
+          name,
+          rule: { title, table, topic, ...keys },
+        });
       }
     }
     return changes;

@@ -14,7 +14,7 @@ import { deviceFields } from "../../topics/device_fields.ts";
 import { parsedPayload } from "../../topics/fields.ts";
 import type { SeenTopic } from "../../topics/seen.ts";
 import { isStateValue, type PayloadValue } from "../../topics/values.ts";
-import type { AnnouncedValue } from "../announced/announcement.ts";
+import { type AnnouncedValue, fieldOf } from "../announced/announcement.ts";
 import { isOwnFilter } from "../announced/device_index.ts";
 import { isBarePath } from "../announced/formula.ts";
 import { keyOf } from "../announced/line_values.ts";
@@ -24,7 +24,7 @@ import { isAboutBattery, lowBatteryOf } from "../battery.ts";
 import { mayBeOfDevice } from "../levels.ts";
 import type { DeviceLine } from "../line.ts";
 import { isStatus, statusIn } from "../message.ts";
-import { Rank } from "../ranking.ts";
+import { fieldName, Rank } from "../ranking.ts";
 import { type LineValue, readingOf, valuesOf } from "../shown_values.ts";
 import { hazardNamed } from "../signs.ts";
 import type { AlertKind } from "./answers.ts";
@@ -59,6 +59,7 @@ export const REASONS = {
   template: "Its template cannot be expressed, so it is kept raw and without a unit.",
   condition: "No rule can express what their announcement tests.",
   storage: "They store energy, so a low charge is usual.",
+  voltage: "They give no percentage, so choose a limit at the battery's plot.",
   sleeps: "They sleep, so it is usual that they are offline.",
   zigbee: "Zigbee2MQTT does not say when they die. Set availability.enabled to true in its " +
     "configuration.yaml, and press Keep history again.",
@@ -130,6 +131,12 @@ export class LineWishes {
     for (const value of this.#shown) {
       const isWanted = value.rank < Rank.Sideline || isAboutBattery(value.key);
       if (!value.announced && isWanted) this.#addGuessed(value);
+    }
+    const hasBattery =
+      this.values.some(({ path, topic }) => isAboutBattery(fieldName(topic, fieldOf(path)))) ||
+      line.announced?.values.some(meaning.isOfBattery);
+    if (hasBattery && ![...this.alerts, ...this.unwatched].some(({ kind }) => kind === "battery")) {
+      this.unwatched.push({ kind: "battery", reason: REASONS.voltage });
     }
     const reason = this.#addDeath();
     if (reason) this.unwatched.push({ kind: "dead", reason });
