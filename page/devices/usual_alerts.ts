@@ -20,7 +20,8 @@ function watchedLine({ name, shown, meets }: JudgedDevice): Content {
 }
 
 function verdict(devices: readonly JudgedDevice[]): Content {
-  const names = devices.filter(({ meets }) => meets).map(({ name }) => name);
+  const meeting = devices.filter(({ meets }) => meets);
+  const names = meeting.map(({ name }) => name);
   if (names.length === 0) return "None would fire now.";
   const more = names.length - MOST_NAMED;
   return h(
@@ -29,6 +30,8 @@ function verdict(devices: readonly JudgedDevice[]): Content {
     "It would fire for ",
     h("bdi", null, names.slice(0, MOST_NAMED).join(", ")),
     more > 0 && ` and ${exact(more)} more`,
+    meeting.some(({ waits }) => waits) &&
+      ", but for a value that is not retained only when it comes again",
     ".",
   );
 }
@@ -78,6 +81,10 @@ export function usualAlerts(alerts: readonly OfferedAlert[], ticked: Set<string>
     { key: "alerts", id: "usual-alerts", role: "group", "aria-labelledby": "usual-title" },
     h("h3", { id: "usual-title" }, "Also alert me"),
     h("div.choices", null, alerts.map((alert) => alertChoice(alert, ticked))),
-    h("p.about", null, "An alert judges the retained messages, and those that come from now on."),
+    h(
+      "p.about",
+      null,
+      "An alert judges the retained messages, and those that come from now on. To leave a device out, hide it first.",
+    ),
   );
 }

@@ -19,6 +19,7 @@ import {
   type ValueEntry,
   withUnit,
 } from "../topics/descriptions.ts";
+import { covers } from "../topics/filter.ts";
 
 export type ReadingValue = string | number | boolean;
 
@@ -86,6 +87,19 @@ function describedValue({ value, described }: AlertRule) {
 export function descriptionOf(rule: AlertRule, topic: string, by?: string): ValueDescription {
   const value = describedValue(rule);
   return sharedBy(value?.all.within(topic, value.field, by === undefined ? undefined : [by]) ?? []);
+}
+
+/**
+ * Returns true if `values` or `devices` has an entry for the very topic and value of a rule. Then the
+ * rule has no typo, and only waits for a device that reports seldom.
+ */
+export function isForeseen(rule: AlertRule): boolean {
+  const isWatched = (topic: string) => rule.topic !== undefined && covers(rule.topic, topic);
+  const field = describedValue(rule)?.field;
+  const isStatus = rule.isSingleValue || rule.value?.name === "state";
+  return !!rule.described?.some(({ topic, path }) =>
+    field !== undefined && isWatched(topic) && isSameField(path.join("."), field)
+  ) || isStatus && !!rule.named?.some(({ topics }) => topics.some(isWatched));
 }
 
 /** Returns true if the rule's value has a plausible range for some device of the topic. */

@@ -15,7 +15,7 @@ import type { BorrowedMessage } from "../storage/record.ts";
 import type { Document } from "../storage/tables/document.ts";
 import { isAlert } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
-import { signatureOf, subjectsOf } from "./conditions.ts";
+import { isForeseen, signatureOf, subjectsOf } from "./conditions.ts";
 import { erasedTest, formerRule } from "./erased.ts";
 import type { EndedAlert } from "./history.ts";
 import { expectListed } from "./listed_devices.ts";
@@ -187,7 +187,7 @@ export class TableRules {
       }
       if (!await hasReceivedRows(store, rule)) continue;
       watched.hasRows = true;
-      if (!isNew || watched.awaitedTopic) continue;
+      if (!isNew || watched.awaitedTopic || isForeseen(rule)) continue;
       this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {
         rule: rule.name,
         table,

@@ -72,6 +72,12 @@ function checkStorage(ingest: Block, providers: readonly Block[], findings: Find
   findings.add(setting.place, setting.path, says, setting.text);
 }
 
+/** Returns true if a route may have this filter. */
+export function isRouteFilter(text: string, settings: Settings): boolean {
+  return filterFault(text) === undefined && !/[{}]/.test(text) &&
+    whyNeverMatches(text, settings) === undefined;
+}
+
 function checkFilter({ text, place, path }: Setting, settings: Settings, findings: Findings): void {
   const fault = filterFault(text);
   if (fault !== undefined) {

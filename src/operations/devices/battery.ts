@@ -64,7 +64,7 @@ export function lowBatteryOf(
   about: ValueDescription,
 ): UsualCondition | undefined {
   const isWord = typeof raw === "string" && isStateValue(raw);
-  if (WORD.test(name)) {
+  if (WORD.test(name) || isWord && LEVEL.test(name)) {
     return isWord || raw === undefined ? { key: "equals", value: "low" } : undefined;
   }
   if (isWord || NONE.test(name)) return undefined;

@@ -16,7 +16,7 @@ const COMMAND = /^(cmnd|cmd|commands?|set|get|downlink|requests?|responses?|repl
 
 /** Announcements describe devices, and are none. A bridge may have given them a prefix. */
 const ANNOUNCEMENT =
-  /(^|\/)(homeassistant(\/[^/]*){0,3}\/config$|(tasmota\/discovery|shellies\/announce|zigbee2mqtt\/bridge\/(?!state$)\w+)(\/|$))/;
+  /(^|\/)(homeassistant(\/[^/]*){0,3}\/config$|bridge\/devices$|(tasmota\/discovery|shellies\/announce|zigbee2mqtt\/bridge\/(?!state$)\w+)(\/|$))/;
 
 export const isGeneric = (level: string) => GENERIC.test(level);
 export const isChannel = (level: string) => CHANNEL.test(level);

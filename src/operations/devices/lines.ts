@@ -113,6 +113,13 @@ function announcedName({ id, devices }: DeviceLine): string | undefined {
     (devices.some((device) => device.id === id && device.values.length > 0) ? id : undefined);
 }
 
+function isListed(line: DeviceLine): boolean {
+  const { devices, sources, entry, alerts } = line;
+  if (devices.length > 0 && devices.every(({ isRetired }) => isRetired)) return alerts.length > 0;
+  // A gateway that is known only by its status is not listed before that has spoken.
+  return sources.length > 0 || entry !== undefined || announcedName(line) !== undefined;
+}
+
 export function* linesOf(parts: LineParts): Steps<DeviceLine[]> {
   const { entries, descriptions, announced, nowMs } = parts;
   const counts = (topic: string) => announced.filterOf(topic) !== undefined || seemsOfDevice(topic);
@@ -164,13 +171,10 @@ export function* linesOf(parts: LineParts): Steps<DeviceLine[]> {
   }
   for (const entry of entries) {
     // An entry that only hides a line has nothing to say once its device is gone.
-    const isListed = lines.has(entry.id) || parts.listsUnheard && !entry.hidden;
-    if (isListed) lineOf(entry.id, () => entry.id.split("/")).entry = entry;
+    const hasLine = lines.has(entry.id) || parts.listsUnheard && !entry.hidden;
+    if (hasLine) lineOf(entry.id, () => entry.id.split("/")).entry = entry;
   }
-  // A gateway that is known only by its status is not listed before that has spoken.
-  const all = [...lines.values()].filter((line) =>
-    line.sources.length > 0 || line.entry || announcedName(line)
-  );
+  const all = [...lines.values()].filter(isListed);
   const names = yield* shortNames(all.map(({ path }) => path));
   for (const [i, line] of all.entries()) {
     line.name = line.entry?.name ?? announcedName(line) ?? names[i];

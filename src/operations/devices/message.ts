@@ -39,7 +39,7 @@ const textOf = (value: unknown) => typeof value === "object" ? "" : String(value
 function presenceIn(topic: string, document: Record<string, unknown>, single: unknown) {
   const [before = "", last = before] = topic.split("/").slice(-2);
   const isStatusTopic = soundsLikePresence(last) || soundsLikePresence(before) ||
-    /^(state|conn|connection|will)$/i.test(last);
+    /^(state|conn|connection|will|available)$/i.test(last);
   if (!isStatusTopic) return undefined;
   const key = STATUS_KEYS.find((each) => each in document);
   const word = beforeNul(textOf(single ?? (key && document[key]))).trim();

@@ -106,7 +106,8 @@ function isOn({ announced, last: { value }, own }: NamedValue): boolean {
 
 function reportsHazard(value: NamedValue): boolean {
   const { announced, key, last } = value;
-  return announced ? hazardOf(announced) !== undefined && isOn(value) : isHazard(key, last);
+  const isUnderstood = announced?.binary !== undefined && announced.formula.form !== "unknown";
+  return isUnderstood ? hazardOf(announced) !== undefined && isOn(value) : isHazard(key, last);
 }
 
 /** Sets what a line's values say of its battery and of hazards. */
@@ -116,7 +117,7 @@ export function readSigns(line: DeviceLine, descriptions: Descriptions): void {
   );
   const signs = labelled(line, descriptions, pairs);
   line.hasHazard = signs.some(reportsHazard);
-  line.battery = batteryOf(signs.flatMap((sign) => {
+  const battery = batteryOf(signs.flatMap((sign) => {
     const { announced, key, last, about = {} } = sign;
     if (!announced || !isOfBattery(announced)) {
       return isAboutBattery(key) && announced?.formula.form !== "unknown"
@@ -127,6 +128,7 @@ export function readSigns(line: DeviceLine, descriptions: Descriptions): void {
       ? [["battery_low", { ...last, value: isOn(sign) }, about]]
       : [["battery", last, about]];
   }));
+  line.battery = line.announced?.storesEnergy ? { ...battery, isLow: false } : battery;
 }
 
 /** Returns the line's values, with the most wanted first. */

@@ -126,7 +126,7 @@ devices:
       await server.publish(
         sensor("tag", "t", "°C", { stat_t: "+/ble/AB" }),
         sensor("greedy", "t", "°C", { stat_t: "#" }),
-        sensor("wide", "t", "°C", { stat_t: "attic/+" }),
+        sensor("wide", "t", "°C", { stat_t: "+/fan" }),
         ["north/ble/AB", { t: 1 }],
         ["attic/fan", { t: 5 }],
       );
@@ -145,6 +145,39 @@ devices:
     ]);
     assert.deepEqual([await line("FAR"), await line("far")], ["ok t=1°C", "ok t=2"]);
   });
+
+  await rule("hides no Will and no leak that it does not mention", async () => {
+    await server.publish(
+      sensor("will", "t", "°C", { stat_t: "will/t", exp_aft: 86_400 }),
+      entity("binary_sensor", "link", "up", {
+        ...{ stat_t: "link/status", val_tpl: undefined, dev_cla: "connectivity" },
+        ...{ pl_on: "online", pl_off: "offline" },
+      }),
+      entity("number", "thief", "smoke", { stat_t: "loft/detector" }),
+      ["will/t", { t: 1 }],
+      ["will/status", "offline"],
+      ["link/status", "offline"],
+      ["loft/detector", { smoke: true }],
+    );
+    const { WILL, LINK, THIEF } = await linesByName(server);
+    assert.deepEqual([WILL, LINK, THIEF], ["offline t=1°C", "offline", "ok smoke=true"]);
+    await server.publish(["loft/detector", { smoke: false }]);
+  });
+
+  await rule(
+    "gives a lock's codes their words, and takes a storage battery for no low one",
+    async () => {
+      await server.publish(
+        entity("lock", "gate", "value", { state_locked: 255, state_unlocked: 0 }),
+        sensor("roof2", "soc", "%", { dev_cla: "battery" }),
+        sensor("roof2", "power", "W"),
+        ["lab/gate", { value: 255 }],
+        ["lab/roof2", { soc: 5, power: 1 }],
+      );
+      assert.equal(await line("GATE"), "ok value=locked");
+      assert.deepEqual(Object.keys(await linesByName(server, "only=low_battery")), ["TANK"]);
+    },
+  );
 
   await rule("flags a leak but not rain, and a silence by expire_after", async () => {
     const wet = { dev_cla: "moisture", pl_on: 1, pl_off: 0 };
@@ -214,6 +247,15 @@ Deno.test("Zigbee2MQTT and Tasmota", async (test) => {
     assert.match((await linesByName(server)).Kettle, /^ok Power=79W Relay=false\/off Total=8kWh$/);
   });
 
+  await rule("a disabled device is not listed", async () => {
+    const list = [{ ieee_address: "0x9", friendly_name: "retired", disabled: true }];
+    await server.publish(
+      retained("z3/bridge/devices", list),
+      retained("z3/retired/availability", "offline"),
+    );
+    assert.deepEqual(await linesByName(server, "filter=retired"), {});
+  });
+
   await rule("the broker publishes nothing", async () => {
     await server.publish(["end", "1"]);
     assert.equal((await listener.expect("publish")).topic, "end");
@@ -226,6 +268,7 @@ Deno.test("Zigbee2MQTT and Tasmota", async (test) => {
     await server.publish(
       retained("homeassistant/sensor/deep/config", deep),
       retained("homeassistant/sensor/cut/config", '{"name": "'),
+      ...tasmota("meter", "0200000000A3", { ["k".repeat(200_000)]: { ...Array(1_000).fill(1) } }),
       sensor("huge", "t", "°C", { more: "x".repeat(300_000) }),
       retained(`z2/${topic}`, `[${first},${deep},{"ieee_address": 1,,},${last}]`),
     );

@@ -291,3 +291,57 @@ Deno.test("a rule for all devices of a kind replaces that of the first, and rows
   assert.equal((await site.alerts()).length, 1);
   assert.deepEqual(server.sql("SELECT count(*) FROM zigbee2mqtt"), [1]);
 });
+
+Deno.test("devices as they really come", async (test) => {
+  const rule = rulesOf(test);
+  await using server = await start();
+  const site = new Site(server);
+  const word = (name: string) => ({ type: "enum", name, property: name, access: 1 });
+  const exposes = [numeric("temperature", "°C")];
+  const others = {
+    sink: [binary("water_leak")],
+    tuya: [word("smoke_state"), word("battery_level")],
+  };
+
+  await rule(
+    "a rule that waits for a rare report is no problem, and each bad word fires",
+    async () => {
+      await server.publish(
+        zigbeeList({ old: exposes, ...others }),
+        entity("binary_sensor", "stove", "gas", {
+          dev_cla: "gas",
+          val_tpl: '{%if value in ["mild","heavy"]%}ON{%else%}OFF{%endif%}',
+        }),
+        entity("binary_sensor", "plant", "water_leak", {
+          name: "Plant room",
+          pl_on: true,
+          pl_off: false,
+        }),
+        sensor("deep", "t", "°C", { stat_t: "a/".repeat(300) + "b" }),
+        sensor("brace", "t", "°C", { stat_t: "a/{b}" }),
+        sensor("blank", "t", "°C", { avty_t: "lab/blank/up", pl_not_avail: "", exp_aft: 90_000.5 }),
+      );
+      await site.keep();
+      await server.publish(["zigbee2mqtt/old", { temperature: 1 }]);
+      assert.deepEqual(await server.problems("rule_unmatched"), []);
+      await server.publish(
+        ["lab/stove", "heavy"],
+        ["lab/plant", { water_leak: true }],
+        ["zigbee2mqtt/tuya", { smoke_state: "alarm", battery_level: "low" }],
+      );
+      const titles = (await site.alerts()).map((text) => text.split(":")[0]);
+      assert.deepEqual(titles, ["Gas", "Leak", "Low battery", "Smoke"]);
+    },
+  );
+
+  await rule("a renamed device is not saved, and takes its new name when it is", async () => {
+    server.time.passAtOnce(MINUTE);
+    await server.publish(zigbeeList({ new: exposes, ...others }), ["zigbee2mqtt/new", {
+      temperature: 2,
+    }]);
+    assert.deepEqual(await site.unsaved(), ["old"]);
+    await site.keep();
+    const lines = await linesByName(server);
+    assert.deepEqual([lines.old, lines.new], [undefined, "ok Temperature=2°C"]);
+  });
+});

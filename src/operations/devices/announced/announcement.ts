@@ -57,6 +57,8 @@ export interface Announcement {
   readonly availability?: Availability;
   /** True if the device is offline between its reports. */
   readonly sleeps?: boolean;
+  /** True if its owner has disabled it. */
+  readonly isRetired?: boolean;
   /** True if it is from Zigbee2MQTT's list, which says less than its discovery. */
   readonly isOfList?: boolean;
 }
@@ -103,7 +105,8 @@ export function topicIn(text: unknown, prefix: string): string | undefined {
 }
 
 export function payloadValueIn(value: unknown): PayloadValue | undefined {
-  return typeof value === "object" ? undefined : value as PayloadValue | undefined;
+  const isLong = typeof value === "string" && value.length > LONGEST.name;
+  return isLong || typeof value === "object" ? undefined : value as PayloadValue | undefined;
 }
 
 /** Names a path as `visitValues` does. */

@@ -1,18 +1,22 @@
 /** Finds the announced devices of a topic. */
 import type { Steps } from "../../../platform/async/steps.ts";
 import { filterFault } from "../../../topics/filter.ts";
+import { isGeneric, isSerial } from "../levels.ts";
 import type { AnnouncedDevice } from "./joining.ts";
 
 /** Each topic is looked up once for each way in which the filters have their wildcards. */
 const MOST_SHAPES = 16;
 
-/** Returns false for a filter so wide that it would take the topics of other devices. */
+/**
+ * Returns false for a filter that would take the topics of other devices. A `+` may stand for the
+ * gateway that has heard a device, which the later levels then name.
+ */
 export function isOwnFilter(filter: string): boolean {
   if (!/[+#]|^\$/.test(filter)) return true;
   const levels = filter.split("/");
-  const named = levels.filter((level) => level !== "+").length;
+  const naming = levels.slice(levels.lastIndexOf("+") + 1).filter((level) => !isGeneric(level));
   return !/#|^\$/.test(filter) && filterFault(filter) === undefined &&
-    named >= (levels.at(-1) === "+" ? 2 : 1);
+    (naming.length > 1 || naming.some(isSerial));
 }
 
 export class DeviceIndex {

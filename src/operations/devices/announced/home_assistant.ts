@@ -47,10 +47,14 @@ const SHORT = {
   position_template: "pos_tpl",
   position_topic: "pos_t",
   state_class: "stat_cla",
+  state_closed: "stat_clsd",
+  state_locked: "stat_locked",
   state_off: "stat_off",
   state_on: "stat_on",
+  state_open: "stat_open",
   state_template: "stat_tpl",
   state_topic: "stat_t",
+  state_unlocked: "stat_unlocked",
   state_value_template: "stat_val_tpl",
   temperature_state_template: "temp_stat_tpl",
   temperature_state_topic: "temp_stat_t",
@@ -137,6 +141,19 @@ class Entity {
     return place && { ...place, binary, isSwitch: this.platform !== "binary_sensor" };
   }
 
+  /** A lock or a cover may have its own codes for its states. */
+  #inWords() {
+    const place = this.#at("state_topic", "value_template");
+    const words = (["locked", "unlocked", "open", "closed"] as const).flatMap((word) => {
+      const raw = payloadValueIn(this.#get(`state_${word}`));
+      return raw === undefined || !/^(\d+|true|false)$/i.test(`${raw}`)
+        ? []
+        : [[`${raw}`.toLowerCase(), word] as const];
+    });
+    if (place?.formula.form !== "raw" || words.length === 0) return place;
+    return placed(place.topic, { form: "table", path: place.formula.path, words });
+  }
+
   /** Returns the entity's value, with those of its properties that depend on the platform. */
   #value(): Omit<AnnouncedValue, "name"> & { name?: string } | undefined {
     switch (this.platform) {
@@ -147,7 +164,7 @@ class Entity {
           ...place,
           unit: unitIn(this.#get("unit_of_measurement")),
           kind: KINDS.get(this.#get("state_class")),
-          expireMs: seconds > 0 && seconds < 2 ** 31 ? 1_000 * seconds : undefined,
+          expireMs: seconds > 0 && seconds < 2 ** 31 ? 1_000 * Math.ceil(seconds) : undefined,
         };
       }
       case "binary_sensor":
@@ -165,8 +182,7 @@ class Entity {
       case "cover":
       case "lock":
       case "valve":
-        return this.#at("state_topic", "value_template") ??
-          this.#at("position_topic", "position_template");
+        return this.#inWords() ?? this.#at("position_topic", "position_template");
     }
   }
 

@@ -24,6 +24,7 @@ export interface AnnouncedDevice {
   readonly availability?: Availability;
   readonly sleeps: boolean;
   readonly isZigbee: boolean;
+  readonly isRetired: boolean;
 }
 
 export const placeKey = ({ topic, field }: MessageField) => `${topic}\0${field}`;
@@ -65,7 +66,7 @@ function commonAvailability(parts: readonly Announcement[]): Availability | unde
 
 /**
  * Adds what Zigbee2MQTT's list says to what its discovery says. The list has the better names, and
- * knows that a lock's PIN or a schedule is a setting, of which the discovery makes a sensor.
+ * knows that a lock's PIN or a schedule is a setting, of which the discovery makes a sensor or a switch.
  */
 function withList(discovered: AnnouncedValue[], list: Announcement, settings: Set<string>) {
   const placesOf = (value: AnnouncedValue) => [value, ...value.echoes ?? []].map(placeKey);
@@ -75,9 +76,7 @@ function withList(discovered: AnnouncedValue[], list: Announcement, settings: Se
   const values = discovered.map((value) => {
     const twin = listed.get(placeKey(value));
     if (twin === undefined) {
-      return hidden.has(placeKey(value)) && !value.isSwitch
-        ? { ...value, isDiagnostic: true }
-        : value;
+      return hidden.has(placeKey(value)) ? { ...value, isDiagnostic: true } : value;
     }
     others.delete(twin);
     settings.add(placeKey(twin));
@@ -148,6 +147,7 @@ class Draft {
       topics,
       availability,
       sleeps: parts.some(({ sleeps }) => sleeps),
+      isRetired: parts.some(({ isRetired }) => isRetired),
       isZigbee: this.keys.some((each) => each.startsWith(zigbeeKey(""))),
     };
   }

@@ -1,8 +1,9 @@
 /** Finds the announced values of a line among the last values of its topics. */
-import type { ValueDescription } from "../../../topics/descriptions.ts";
+import { BARE_FIELD, type ValueDescription } from "../../../topics/descriptions.ts";
 import { isFavourite, soundsLikeState } from "../../topics/measurements.ts";
 import { isStateValue } from "../../topics/values.ts";
 import { fieldName, Rank } from "../ranking.ts";
+import { isHazard } from "../signs.ts";
 import type { DeviceSource, LastValue } from "../source.ts";
 import type { AnnouncedValue, MessageField } from "./announcement.ts";
 import type { DeviceIndex } from "./device_index.ts";
@@ -21,6 +22,8 @@ export interface FoundValue {
 
 export class AnnouncedLine {
   readonly values: readonly AnnouncedValue[];
+  /** A battery that powers a sensor is a diagnostic, or stands beside no power or energy. */
+  readonly storesEnergy: boolean;
 
   /** @param devices those whose values the line shows */
   constructor(
@@ -28,6 +31,8 @@ export class AnnouncedLine {
     private readonly devices: readonly AnnouncedDevice[],
   ) {
     this.values = devices.flatMap(({ values }) => values);
+    this.storesEnergy = this.values.some((value) => isOfBattery(value) && !value.isDiagnostic) &&
+      this.values.some(({ unit = "" }) => /^k?Wh?$/.test(unit));
   }
 
   #placeOf({ source, last }: FoundValue): MessageField {
@@ -51,7 +56,7 @@ export class AnnouncedLine {
       const all = [announced, ...announced.echoes ?? []]
         .flatMap((place) => byPlace.get(placeKey(place)) ?? []);
       if (all.length === 0) return [];
-      const newest = all.reduce((a, b) => b.last.atMs > a.last.atMs ? b : a);
+      const newest = all.reduce((a, b) => b.last.atMs >= a.last.atMs ? b : a);
       // An echo stands in for the value that tables and descriptions name.
       const [first] = all;
       const isEcho = announced.echoes !== undefined;
@@ -62,9 +67,16 @@ export class AnnouncedLine {
       for (const each of all) used.add(each);
       return isRepeat ? [] : { ...chosen, last, announced };
     });
+    const matters = ({ source, last, own }: FoundValue) =>
+      describesValue(own) || isHazard(fieldName(source.topic, last.field), last);
     const isShown = (each: FoundValue) =>
-      !used.has(each) && (!this.#isLeftOut(each) || describesValue(each.own) && this.#isOwn(each));
-    return [...labelled, ...found.filter(isShown)];
+      !used.has(each) && (!this.#isLeftOut(each) || matters(each) && this.#isOwn(each));
+    // A renamed device has left its old values on a topic that is no longer announced.
+    const newest = new Map(labelled.map(({ last }) => [last.field, last.atMs]));
+    const isOld = ({ source, last, own }: FoundValue) =>
+      describesValue(own) && last.field !== BARE_FIELD && last.atMs <= newest.get(last.field)! &&
+      this.index.filterOf(source.topic) === undefined;
+    return [...labelled, ...found.filter((each) => isShown(each) && !isOld(each))];
   }
 
   #isOwn({ source }: FoundValue): boolean {

@@ -1,6 +1,8 @@
 /** Says what a raw value means according to its announcement. */
 import { BARE_FIELD, labelOf, type ValueDescription } from "../../../topics/descriptions.ts";
 import { isStateValue, numberOf, type PayloadValue } from "../../topics/values.ts";
+import { fieldName } from "../ranking.ts";
+import { type HazardClass, hazardNamed, HAZARDS } from "../signs.ts";
 import { type AnnouncedStatus, type AnnouncedValue, nameIn } from "./announcement.ts";
 import { type Formula, resultOf } from "./formula.ts";
 
@@ -25,11 +27,8 @@ const WORDS: readonly (readonly [on: string, off: string, classes: readonly stri
   ["unsafe", "safe", ["safety"]],
 ];
 
-export const HAZARDS = ["moisture", "smoke", "gas", "carbon_monoxide"] as const;
-export type HazardClass = typeof HAZARDS[number];
-
 /** These are meant to get wet. */
-const OUTDOORS = /(^|[^a-z])(rain|soil|plant|leaf)/i;
+const OUTDOORS = /^(?!.*(leak|flood)).*\b(rain|soil|leaf)/i;
 
 /** A longer table of words is cut. */
 const MOST_LABELS = 64;
@@ -45,11 +44,14 @@ export function isBinary(value: AnnouncedValue): boolean {
   return value.binary !== undefined && value.formula.form !== "unknown";
 }
 
-/** Returns the class of a value whose "on" is certainly bad. */
+/** Returns the class of a value whose "on" is certainly bad. Without one, a boiler's `gas` is its flame. */
 export function hazardOf(value: AnnouncedValue): HazardClass | undefined {
-  const isDetector = isBinary(value) && !value.isSwitch &&
-    !OUTDOORS.test(`${value.name} ${value.field}`);
-  return isDetector ? HAZARDS.find((each) => each === value.class) : undefined;
+  const { binary, isSwitch, name, topic, field } = value;
+  if (!binary || isSwitch) return undefined;
+  const named = value.class === undefined ? hazardNamed(fieldName(topic, field)) : undefined;
+  const own = HAZARDS.find((each) => each === value.class || each === named && each !== "gas");
+  const isOutdoors = own === "moisture" && OUTDOORS.test(`${name} ${field}`.replaceAll("_", " "));
+  return isOutdoors ? undefined : own;
 }
 
 export const isOfBattery = (value: AnnouncedValue) =>
@@ -108,7 +110,9 @@ export function isOneValue(values: readonly PayloadValue[]): boolean {
 }
 
 /** Returns the raw values that the announcement names. */
-export function namedRaws({ formula, binary }: AnnouncedValue): PayloadValue[] {
+export function namedRaws(
+  { formula, binary }: Pick<AnnouncedValue, "formula" | "binary">,
+): PayloadValue[] {
   if (formula.form === "table") return formula.words.slice(0, MOST_LABELS).map(([raw]) => raw);
   if (formula.form !== "choice") {
     return binary ? [binary.on, binary.off].map((word) => rawWord(formula, word)) : [];
@@ -134,6 +138,17 @@ export function descriptionIn(value: AnnouncedValue): ValueDescription {
     }),
   );
   return { name, ...labels.size > 0 && { labels: [...labels] } };
+}
+
+/** Gives words to a status that has codes, so that an alert says offline. */
+export function statusDescription(status: AnnouncedStatus): ValueDescription | undefined {
+  const { formula, online, offline } = status;
+  const raws = namedRaws({ formula, binary: { on: online, off: offline } });
+  const labels = raws.flatMap((raw) => {
+    const isUp = /^(true|false|\d+)$/.test(`${raw}`) ? isOnline(status, raw) : undefined;
+    return isUp === undefined ? [] : [[`${raw}`, isUp ? "online" : "offline"] as const];
+  });
+  return labels.length > 0 ? { name: "Status", labels } : undefined;
 }
 
 export const scalesValue = ({ unit, scale, offset, labels }: ValueDescription = {}) =>

@@ -1,10 +1,10 @@
 /** Replaces the guesses about a line's status topics with what its devices have announced. */
-import { SHORTEST_SILENCE_MS } from "../../topics/measurements.ts";
-import { isOnlyStatus, isStatus, type MessageTraits } from "../message.ts";
+import { SHORTEST_SILENCE_MS, soundsLikePresence } from "../../topics/measurements.ts";
+import { isOnlyStatus, isStatus, type MessageTraits, statusIn } from "../message.ts";
 import type { DeviceSource } from "../source.ts";
 import type { DeviceIndex } from "./device_index.ts";
 import type { AnnouncedDevice } from "./joining.ts";
-import { isNumeric, isOnline } from "./meaning.ts";
+import { isNumeric, isOfBattery, isOnline } from "./meaning.ts";
 
 function changed(source: DeviceSource, traits: MessageTraits, expireMs?: number): DeviceSource {
   const { topic, named, atMs, repeatedMs, signs } = source;
@@ -31,6 +31,14 @@ function verdicts({ availability }: AnnouncedDevice, sources: readonly DeviceSou
   return new Map(said.map((each) => [each.source, each.isUp === isUp ? isUp : undefined]));
 }
 
+/** Some devices announce their status topic only as a value. A charger's `status` is not that. */
+function isAnnouncedWill({ values }: AnnouncedDevice, source: DeviceSource): boolean {
+  const { topic, traits } = source;
+  return isStatus(traits) && soundsLikePresence(topic.slice(topic.lastIndexOf("/") + 1)) &&
+    (values.some((value) => value.topic === topic && value.class === "connectivity") ||
+      /^(on|off)line$/i.test(`${statusIn(source.values())?.value}`));
+}
+
 export function withAnnouncedTraits(
   device: AnnouncedDevice,
   sources: readonly DeviceSource[],
@@ -39,11 +47,15 @@ export function withAnnouncedTraits(
   const spoken = verdicts(device, sources);
   const expiring = new Map(expiringValues(device).map(({ topic, expireMs }) => [topic, expireMs]));
   const withValues = new Set(device.values.map(({ topic }) => topic));
-  const mayGuess = spoken.size === 0 && !device.sleeps && expiring.size === 0;
+  // A sensor with a battery and an expiry leaves its Will after each report.
+  const sleeps = device.sleeps || expiring.size > 0 && device.values.some(isOfBattery);
+  const mayGuess = spoken.size === 0 && !sleeps;
   return sources.flatMap((source) => {
     const filter = index.filterOf(source.topic)!;
-    const isUp = spoken.get(source);
     const hasValues = withValues.has(filter);
+    const isUp = mayGuess && hasValues && isAnnouncedWill(device, source)
+      ? source.traits.form === "online"
+      : spoken.get(source);
     if (isUp !== undefined) {
       const keys = hasValues && isUp ? "" : undefined;
       return changed(source, { form: isUp ? "online" : "offline", keys }, expiring.get(filter));

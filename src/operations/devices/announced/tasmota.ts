@@ -19,6 +19,8 @@ const UNITS: readonly (readonly [RegExp, string])[] = [
   [/^(Humidity|Moisture)$/, "%"],
   [/^Illuminance$/, "lx"],
   [/^(CarbonDioxide|eCO2)$/, "ppm"],
+  [/^Distance$/, "cm"],
+  [/^Weight$/, "kg"],
   [/^TVOC$/, "ppb"],
   [/^(PM|CF)(1|2\.5|4|10)$/, "µg/m³"],
 ];
@@ -37,11 +39,13 @@ const METERS = /^(ENERGY|INA\d+(-\w+)?)$/;
 
 const DIAGNOSTIC = /^(ESP32\.|.*\.(Id|TotalStartTime|Period)$)/;
 const DEEPEST = 4;
+const LONGEST_KEY = 48;
 
 /** The values of `rl` for a relay and a light. */
 const RELAYS = new Map<unknown, string>([[1, "Relay"], [2, "Light"]]);
 
 function* leavesOf(part: unknown, path: FieldPath): Iterable<[FieldPath, unknown]> {
+  if (`${path.at(-1)}`.length > LONGEST_KEY) return;
   if (typeof part !== "object" || part === null) return yield [path, part];
   if (path.length === DEEPEST) return;
   for (const [step, each] of Array.isArray(part) ? part.entries() : Object.entries(part)) {
@@ -108,6 +112,20 @@ function relaysOf(config: AnnouncedKeys, tele: string, stat: string): AnnouncedV
   });
 }
 
+/** Inputs that are detached from the relays, such as a door contact, have a mode in `swc`. */
+function switchesOf(config: AnnouncedKeys, tele: string, stat: string): AnnouncedValue[] {
+  const [off = "OFF", on = "ON"] = itemsOf(config.state).map(payloadValueIn);
+  return itemsOf(config.swc).flatMap((mode, i) => {
+    const name = nameIn(itemsOf(config.swn)[i]) ?? `Switch${i + 1}`;
+    return typeof mode !== "number" || mode < 0 ? [] : {
+      ...placed(`${tele}SENSOR`, { form: "raw", path: [name] }),
+      name,
+      binary: { on, off },
+      echoes: [{ topic: `${stat}RESULT`, field: `${name}.Action` }],
+    };
+  });
+}
+
 /**
  * @param sensors undefined if the device has not sent that message
  * @param prefix the levels before `tasmota/discovery`
@@ -141,6 +159,7 @@ export function readTasmota(
     values: [
       ...isObject(sensors?.sn) ? sensorsOf(`${tele}SENSOR`, sensors.sn) : [],
       ...relaysOf(config, tele, stat),
+      ...switchesOf(config, tele, stat),
     ],
     topics: ["LWT", "STATE", "SENSOR"].map((level) => tele + level),
     availability: sleeps ? undefined : { statuses: [status], mode: "all" },

@@ -129,7 +129,7 @@ function announced(device: AnnouncedKeys, base: string, prefix: string): Announc
   const { definition, friendly_name: name } = device;
   const address = nameIn(device.ieee_address);
   const topic = topicIn(name, `${base}/`);
-  if (!address || !topic || device.type === "Coordinator" || device.disabled === true) return;
+  if (!address || !topic || device.type === "Coordinator") return;
   const values: AnnouncedValue[] = [];
   // Each device that takes updates reports on them.
   const settings = [{ topic, field: "update" }];
@@ -149,6 +149,7 @@ function announced(device: AnnouncedKeys, base: string, prefix: string): Announc
     // The list does not say whether `availability` is on.
     topics: [topic, `${topic}/availability`],
     isOfList: true,
+    isRetired: device.disabled === true,
   };
 }
 

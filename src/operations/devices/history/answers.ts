@@ -26,6 +26,8 @@ export interface JudgedDevice extends NamedDevice {
   /** Its last value as people read it, and whether that meets the condition. Both are null if unheard. */
   readonly shown: string | null;
   readonly meets: boolean | null;
+  /** True if the value is not stored, so that a rule begins with the next one. */
+  readonly waits: boolean;
 }
 
 export type AlertKind = "dead" | "battery" | "moisture" | "smoke" | "gas" | "carbon_monoxide";

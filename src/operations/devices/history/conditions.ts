@@ -1,7 +1,13 @@
 /** Finds the conditions of the usual alerts. Rules judge raw values. */
+import type { ValueDescription } from "../../../topics/descriptions.ts";
 import type { PayloadValue } from "../../topics/values.ts";
+import type { AnnouncedValue } from "../announced/announcement.ts";
 import type { Formula } from "../announced/formula.ts";
-import { isOneValue, isSameWord, rawWord } from "../announced/meaning.ts";
+import { keyOf } from "../announced/line_values.ts";
+import { hazardOf, isOfBattery, isOneValue, isSameWord, rawWord } from "../announced/meaning.ts";
+import { lowBatteryOf } from "../battery.ts";
+import { alarmOf, hazardNamed } from "../signs.ts";
+import type { AlertKind } from "./answers.ts";
 
 export type UsualCondition =
   | { readonly key: "equals" | "not_equals"; readonly value: PayloadValue }
@@ -15,36 +21,80 @@ const DEAD_WORDS = new Map<PayloadValue, PayloadValue>([
   [1, 0],
 ]);
 
+/** A state with more bad words gets no rules. */
+const MOST_WORDS = 4;
+
+function equalsAny(values: readonly PayloadValue[]): UsualCondition[] {
+  const distinct = isOneValue(values) ? values.slice(0, 1) : values;
+  const isBlank = distinct.some((value) => `${value}`.trim() === "");
+  return isBlank || distinct.length > MOST_WORDS
+    ? []
+    : distinct.map((value) => ({ key: "equals", value }));
+}
+
 /**
- * Returns undefined if no rule can tell that the formula gives `word`.
+ * Returns the conditions of which one is met when the formula gives `word`, if rules can tell that.
  * @param raw the last value, if there is one
  */
-export function conditionFor(
+export function conditionsFor(
   formula: Formula,
   word: PayloadValue,
   raw: PayloadValue | undefined,
-): UsualCondition | undefined {
+): UsualCondition[] {
   const isPlain = formula.form === "raw" ||
     formula.form === "number" && formula.scale === 1 && formula.offset === 0;
-  if (isPlain) {
-    return { key: "equals", value: typeof raw === "string" ? `${word}` : rawWord(formula, word) };
-  }
+  if (isPlain) return equalsAny([typeof raw === "string" ? `${word}` : rawWord(formula, word)]);
   if (formula.form === "table") {
-    const raws = formula.words.filter(([, each]) => isSameWord(each, word));
-    return raws.length === 1 ? { key: "equals", value: raws[0][0] } : undefined;
+    return equalsAny(formula.words.flatMap(([raw, each]) => isSameWord(each, word) ? raw : []));
   }
-  if (formula.form !== "choice") return undefined;
+  if (formula.form !== "choice") return [];
   const { test, yes, no } = formula;
   const isMet = isSameWord(yes, word);
-  if (isMet === isSameWord(no, word)) return undefined;
+  if (isMet === isSameWord(no, word)) return [];
   if (test.is === "true" && typeof raw !== "string") {
-    return { key: isMet ? "not_equals" : "equals", value: false };
+    return [{ key: isMet ? "not_equals" : "equals", value: false }];
   }
+  if (test.is === "among" && isMet) return equalsAny(test.values);
   if (test.is === "among" && isOneValue(test.values)) {
-    return { key: isMet ? "equals" : "not_equals", value: test.values[0] };
+    return equalsAny(test.values).map(({ value }) => ({ key: "not_equals", value }));
   }
-  if (test.is === ">" && isMet) return { key: "above", value: test.limit };
-  return test.is === ">=" && !isMet ? { key: "below", value: test.limit } : undefined;
+  if (test.is === ">" && isMet) return [{ key: "above", value: test.limit }];
+  return test.is === ">=" && !isMet ? [{ key: "below", value: test.limit }] : [];
+}
+
+export interface UsualAlarm {
+  readonly kind: AlertKind;
+  /** It is empty if no rule can express the alarm. */
+  readonly conditions: readonly UsualCondition[];
+}
+
+/** Goes by a value's name, and by its last value if it has one. */
+export function guessedAlarm(
+  name: string,
+  raw: PayloadValue | undefined,
+  about: ValueDescription,
+): UsualAlarm | undefined {
+  const [kind, alarm] = [hazardNamed(name), alarmOf(name)];
+  if (kind && (alarm !== true ? typeof raw !== "number" : /^(true|false)$/.test(`${raw}`))) {
+    return { kind, conditions: equalsAny([typeof raw === "string" ? `${alarm}` : alarm]) };
+  }
+  const low = lowBatteryOf(name, raw, about);
+  return low && { kind: "battery", conditions: [low] };
+}
+
+export function announcedAlarm(
+  value: AnnouncedValue,
+  raw: PayloadValue | undefined,
+  about: ValueDescription,
+): UsualAlarm | undefined {
+  const { formula, binary, isNumber } = value;
+  const kind = hazardOf(value) ?? (binary && isOfBattery(value) ? "battery" : undefined);
+  if (kind) return { kind, conditions: conditionsFor(formula, binary!.on, raw) };
+  if (formula.form !== "raw" && formula.form !== "number" || value.isSwitch) return undefined;
+  const name = isOfBattery(value) ? "battery" : keyOf(value);
+  // Zigbee2MQTT's list tells a word from a number before either has come.
+  const alarm = guessedAlarm(name, raw ?? (isNumber === false && !binary ? "" : undefined), about);
+  return binary && alarm?.kind !== "battery" ? undefined : alarm;
 }
 
 /** Returns the condition for a status topic that is not announced, by what it says now. */

@@ -50,15 +50,24 @@ export class EntryPlan {
   }
 
   deviceOf({ line, values }: LineWishes): SingleChange[] {
-    const { id, name, entry, devices, sources } = line;
-    const isNamed = devices.some((device) => device.name !== undefined);
-    if (!isNamed || entry?.topics.length || this.#ofMainFile.has(id)) return [];
-    const heard = sources.slice(0, MOST_OTHER_TOPICS)
+    const { id, entry, devices, sources } = line;
+    const announced = devices.find((device) => device.name !== undefined)?.name;
+    const had = entry?.topics ?? [];
+    // Topics under another id are the user's own choice.
+    const isUsers = had.length > 0 && !devices.some((device) => device.id === id);
+    if (announced === undefined || isUsers || this.#ofMainFile.has(id)) return [];
+    const heard = had.length > 0 ? [] : sources.slice(0, MOST_OTHER_TOPICS)
       .map(({ topic }) => this.index.filterOf(topic) ?? topic);
-    const topics = [...new Set([...values.map(({ topic }) => topic), ...heard])].filter((topic) =>
-      isKeepable(topic) && this.index.devicesOf(topic).every((each) => devices.includes(each))
+    const further = [...new Set([...values.map(({ topic }) => topic), ...heard])].filter((topic) =>
+      !had.includes(topic) && isKeepable(topic) &&
+      this.index.devicesOf(topic).every((each) => devices.includes(each))
     );
-    if (topics.length === 0 && entry?.name !== undefined) return [];
+    if (further.length === 0 && entry?.name !== undefined) return [];
+    // Where the name is the topic, as in Zigbee2MQTT, the owner has renamed both.
+    const isRenamed = had.some((topic) => topic.endsWith(`/${entry!.name}`)) &&
+      further.some((topic) => topic.endsWith(`/${announced}`));
+    const topics = [...had, ...further];
+    const name = isRenamed ? announced : line.name;
     return [{ change: "set-device", device: { id, name, ...topics.length > 0 && { topics } } }];
   }
 }

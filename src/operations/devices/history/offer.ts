@@ -1,5 +1,6 @@
 /** Makes the offer of Keep history: one change of the page's file, and the alerts that can go with it. */
 import { Buffer } from "node:buffer";
+import { isRouteFilter } from "../../../config/checks/ingest.ts";
 import type { SingleChange } from "../../../config/edits/change.ts";
 import { LARGEST_EDITS_BYTES } from "../../../config/edits/join.ts";
 import { type TableWithRoutes, tableWithRoutes } from "../../../config/edits/route_keys.ts";
@@ -35,7 +36,8 @@ export function wishContext(settings: Settings, tree: TopicsRoute): WishContext 
   // The first save adds the section, with the defaults of the file.
   const includes = settings.blocks.get("ingest")?.flag("include_amqp") ?? settings.text("defaults");
   const seen = (topic: string) => tree.last(topic);
-  return { descriptions: descriptionsOf(settings), seen, omitsAmqp: !includes };
+  const takesRoute = (topic: string) => isRouteFilter(topic, settings);
+  return { descriptions: descriptionsOf(settings), seen, takesRoute, omitsAmqp: !includes };
 }
 
 /** Returns a function that says whether a line is saved, or null if it has nothing to save. */
@@ -115,7 +117,17 @@ export class OfferMaker {
       yield void (bytes += this.#bytesOf(table));
     }
     const feeds = this.#feeds.bind(this);
-    const alerts = yield* new RulePlan({ settings, present, plan, finder, feeds, nowMs })
+    // A topic without a message since the start has come from storage.
+    const isRetained = (topic: string) => tree.last(topic)?.retain || !tree.last(topic)?.messages;
+    const alerts = yield* new RulePlan({
+      settings,
+      present,
+      plan,
+      finder,
+      feeds,
+      isRetained,
+      nowMs,
+    })
       .offers(wishes);
     const all = [...changes, ...entries];
     return {

@@ -45,6 +45,7 @@ export interface RuleParts {
   readonly finder: FilterFinder;
   /** Returns true if a table stores the topic, or will, and its messages may have the path. */
   readonly feeds: (table: string, topic: string, path: FieldPath) => boolean;
+  readonly isRetained: (topic: string) => boolean;
   readonly nowMs: number;
 }
 
@@ -132,6 +133,7 @@ export class RulePlan {
       name,
       shown: last?.shown ?? null,
       meets: last ? isMet(condition, last.raw, this.parts.nowMs - last.atMs) : null,
+      waits: !last?.hasRow && !(last && this.parts.isRetained(last.topic)),
     }));
     const rank = ({ meets }: JudgedDevice) => [true, false, null].indexOf(meets);
     const worstFirst = judged.sort((a, b) => rank(a) - rank(b));

@@ -10,6 +10,7 @@ import { freeName, MOST_COLUMNS } from "../../topics/suggested_columns.ts";
 import { ROW_DAYS } from "../../topics/suggestion.ts";
 import { tableName } from "../../topics/table_name.ts";
 import { isBarePath } from "../announced/formula.ts";
+import { isSerial, sharedDepth } from "../levels.ts";
 import type { DeviceLine } from "../line.ts";
 import { columnFor, type PathColumn, type PresentTables } from "./present_tables.ts";
 import type { WantedValue } from "./wishes.ts";
@@ -25,7 +26,10 @@ function familyOf({ topic, path, role }: WantedValue, line: DeviceLine): string 
   if (role === "status") return "availability";
   // A first level that only one device has would give each such device a table.
   const [first] = topic.split("/");
-  return first.length < 3 || line.id === first ? "device_readings" : first;
+  const topics = line.devices.flatMap(({ topics }) => topics);
+  const isOwn = line.id === first || isSerial(first) ||
+    topics.length > 1 && sharedDepth(topics) === 1;
+  return isOwn || first.length < 3 ? "device_readings" : first;
 }
 
 export class PlannedTable {

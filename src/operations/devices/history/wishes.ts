@@ -20,15 +20,21 @@ import { isBarePath } from "../announced/formula.ts";
 import { keyOf } from "../announced/line_values.ts";
 import * as meaning from "../announced/meaning.ts";
 import { expiringValues } from "../announced/presence.ts";
-import { isAboutBattery, lowBatteryOf } from "../battery.ts";
+import { isAboutBattery } from "../battery.ts";
 import { mayBeOfDevice } from "../levels.ts";
 import type { DeviceLine } from "../line.ts";
 import { isStatus, statusIn } from "../message.ts";
 import { fieldName, Rank } from "../ranking.ts";
 import { type LineValue, readingOf, valuesOf } from "../shown_values.ts";
-import { hazardNamed } from "../signs.ts";
+import { isSign } from "../signs.ts";
 import type { AlertKind } from "./answers.ts";
-import { conditionFor, deathOf, type UsualCondition } from "./conditions.ts";
+import {
+  announcedAlarm,
+  conditionsFor,
+  deathOf,
+  guessedAlarm,
+  type UsualCondition,
+} from "./conditions.ts";
 
 export type WantedType = "REAL" | "TEXT";
 
@@ -42,7 +48,14 @@ export interface WantedValue {
   readonly role: "announced" | "guessed" | "status";
   /** What is to be copied into `values`. */
   readonly description?: ValueDescription;
-  readonly last?: { readonly raw: PayloadValue; readonly atMs: number; readonly shown: string };
+  readonly last?: {
+    readonly raw: PayloadValue;
+    readonly atMs: number;
+    readonly shown: string;
+    /** The topic on which it came. */
+    readonly topic: string;
+    readonly hasRow: boolean;
+  };
 }
 
 export interface WantedAlert {
@@ -52,12 +65,14 @@ export interface WantedAlert {
 }
 
 export const REASONS = {
-  topic: "A topic with # or $ is not taken from an announcement.",
+  topic:
+    "A topic with $ or a wide wildcard is not taken from an announcement. Open the topic, and save it there.",
+  route: "No route can have its topic.",
   key: "No column can read its key.",
   format: "Its messages need a table of their own kind. Open the topic, and save it there.",
   shared: "It is computed from the same field as another value, and the table keeps that field.",
   template: "Its template cannot be expressed, so it is kept raw and without a unit.",
-  condition: "No rule can express what their announcement tests.",
+  condition: "No rule can express what their announcement tests. Add an alert at the value's plot.",
   storage: "They store energy, so a low charge is usual.",
   voltage: "They give no percentage, so choose a limit at the battery's plot.",
   sleeps: "They sleep, so it is usual that they are offline.",
@@ -73,6 +88,7 @@ const SHORTEST_SILENCE_MS = 25 * 3_600_000;
 export interface WishContext {
   readonly descriptions: Descriptions;
   readonly seen: (topic: string) => SeenTopic | undefined;
+  readonly takesRoute: (topic: string) => boolean;
   /** True if tables leave out what AMQP clients publish. */
   readonly omitsAmqp: boolean;
 }
@@ -106,7 +122,8 @@ function lastOf(value: LineValue | undefined): WantedValue["last"] {
   if (value === undefined || value.last.value === null) return undefined;
   const { value: shown, unit, label } = readingOf(value);
   const text = label ?? withUnit(`${shown}`, unit ?? "");
-  return { raw: value.last.value, atMs: value.last.atMs, shown: text };
+  const { source: { topic }, last: { atMs, place } } = value;
+  return { raw: value.last.value, atMs, shown: text, topic, hasRow: place !== undefined };
 }
 
 export class LineWishes {
@@ -122,14 +139,14 @@ export class LineWishes {
     this.#shown = valuesOf(line, context.descriptions);
     const found = new Map(this.#shown.map((each) => [each.announced, each]));
     for (const value of line.announced?.values ?? []) {
-      const isWanted = meaning.isMain(value) || isAboutBattery(keyOf(value));
+      const isWanted = meaning.isMain(value) || isSign(keyOf(value)) || meaning.hazardOf(value);
       // Zigbee2MQTT announces a switch on its own settings.
       if (isWanted && !/\/bridge\/info$/.test(value.topic)) {
         this.#addAnnounced(value, found.get(value));
       }
     }
     for (const value of this.#shown) {
-      const isWanted = value.rank < Rank.Sideline || isAboutBattery(value.key);
+      const isWanted = value.rank < Rank.Sideline || isSign(value.key);
       if (!value.announced && isWanted) this.#addGuessed(value);
     }
     const hasBattery =
@@ -150,47 +167,43 @@ export class LineWishes {
     );
   }
 
-  #watch(kind: AlertKind, value: WantedValue, condition: UsualCondition | undefined): void {
+  #watch(kind: AlertKind, value: WantedValue, conditions: readonly UsualCondition[]): void {
     const storesEnergy = kind === "battery" &&
-      [...this.#shown.map(({ about, key }) => `${about?.unit} ${key}`), ...this.#units()]
-        .some((each) => /^k?Wh? |soc$/i.test(each));
-    if (condition && !storesEnergy) this.alerts.push({ kind, value, condition });
-    else this.unwatched.push({ kind, reason: storesEnergy ? REASONS.storage : REASONS.condition });
+      (this.line.announced?.storesEnergy ||
+        /soc$/i.test(fieldName(value.topic, fieldOf(value.path))));
+    if (storesEnergy || conditions.length === 0) {
+      this.unwatched.push({ kind, reason: storesEnergy ? REASONS.storage : REASONS.condition });
+    } else this.alerts.push(...conditions.map((condition) => ({ kind, value, condition })));
   }
 
-  #units(): string[] {
-    return this.line.announced?.values.map(({ unit }) => `${unit} `) ?? [];
+  #refusalOf(topic: string): string | undefined {
+    if (!isKeepable(topic)) return REASONS.topic;
+    return this.context.takesRoute(topic) ? undefined : REASONS.route;
   }
 
   #addAnnounced(value: AnnouncedValue, found: LineValue | undefined): void {
-    const { topic, formula, name, binary } = value;
+    const { topic, formula, name } = value;
     const isEcho = found?.source.topic === topic && found.last.field !== value.field;
     const path = isEcho ? [found.last.field] : formula.path;
-    const refusal = !isKeepable(topic) ? REASONS.topic : !hasColumnText(path) && REASONS.key;
+    const refusal = this.#refusalOf(topic) ?? (!hasColumnText(path) && REASONS.key);
     if (refusal) return void this.leftOut.push({ reason: refusal, name });
     const [own] = this.context.descriptions.of(topic, path.join("."));
     const last = lastOf(found);
-    const about = meaning.describedAs(value, own);
-    const isBattery = meaning.isOfBattery(value);
-    const low = formula.form === "unknown" || binary && isBattery
-      ? undefined
-      : lowBatteryOf(isBattery ? "battery" : keyOf(value), last?.raw, about);
-    const kind = meaning.hazardOf(value) ?? (low || binary && isBattery ? "battery" : undefined);
-    const condition = low ?? (kind && conditionFor(formula, binary!.on, last?.raw));
+    const alarm = announcedAlarm(value, last?.raw, meaning.describedAs(value, own));
     const wanted = {
       topic,
       path,
       name,
       types: meaning.isNumeric(value)
         ? ["REAL"] as const
-        : typesOf(path, last?.raw ?? meaning.namedRaws(value)[0], condition),
+        : typesOf(path, last?.raw ?? meaning.namedRaws(value)[0], alarm?.conditions[0]),
       role: "announced",
       description: meaning.describesValue(own) ? undefined : meaning.descriptionIn(value),
       last,
     } as const;
     if (this.#add(wanted) !== wanted) this.leftOut.push({ reason: REASONS.shared, name });
     else if (formula.form === "unknown") this.leftOut.push({ reason: REASONS.template, name });
-    if (kind) this.#watch(kind, wanted, condition);
+    if (alarm) this.#watch(alarm.kind, wanted, alarm.conditions);
   }
 
   /** Returns undefined unless an ordinary route stores the value, and the topic is one device's. */
@@ -201,7 +214,7 @@ export class LineWishes {
         value === null ? [] : [[field, value] as const]
       );
       const isPlain = !source.by && !source.named && !readSparkplugTopic(topic).kind &&
-        !(seen?.hasAmqpSender && this.context.omitsAmqp) && !topic.includes("${") &&
+        !(seen?.hasAmqpSender && this.context.omitsAmqp) && this.context.takesRoute(topic) &&
         !/\p{Cc}/u.test(topic) && deviceFields(topic, [new Map(values)]).length === 0;
       const document = documentIn(seen);
       // Of a table's older rows, the tree has no message.
@@ -219,20 +232,33 @@ export class LineWishes {
     if (path === undefined) {
       return void (place || this.leftOut.push({ reason: REASONS.format, name }));
     }
-    const hazard = /^(true|false)$/.test(`${raw}`) ? hazardNamed(key) : undefined;
-    const condition: UsualCondition | undefined = hazard
-      ? { key: "equals", value: typeof raw === "string" ? "true" : true }
-      : lowBatteryOf(key, raw ?? undefined, about);
-    const types = typesOf(path, raw ?? 0, condition);
+    const alarm = guessedAlarm(key, raw ?? undefined, about);
+    const types = typesOf(path, raw ?? 0, alarm?.conditions[0]);
     const wanted = this.#add({ topic, path, name, types, role: "guessed", last: lastOf(value) });
-    if (condition) this.#watch(hazard ?? "battery", wanted, condition);
+    if (alarm) this.#watch(alarm.kind, wanted, alarm.conditions);
   }
 
-  #addStatus(topic: string, path: FieldPath, condition: UsualCondition, raw?: PayloadValue) {
-    const atMs = this.line.sources.find((source) => source.topic === topic)?.atMs ?? 0;
-    const last = raw === undefined ? undefined : { raw, atMs, shown: `${raw}` };
+  #addStatus(
+    topic: string,
+    path: FieldPath,
+    condition: UsualCondition,
+    raw?: PayloadValue,
+    description?: ValueDescription,
+  ) {
+    const source = this.line.sources.find((source) => source.topic === topic);
+    const hasRow = !!source?.values().some(({ place }) => place);
+    const atMs = source?.atMs ?? 0;
+    const last = raw === undefined ? undefined : { raw, atMs, shown: `${raw}`, topic, hasRow };
     const types = typesOf(path, raw ?? condition.value, condition);
-    const value = { topic, path, name: "Status", types, role: "status", last } as const;
+    const value = {
+      topic,
+      path,
+      name: "Status",
+      types,
+      role: "status",
+      last,
+      description,
+    } as const;
     // A value of the same field may want another type.
     this.values.push(value);
     this.alerts.push({ kind: "dead", value, condition });
@@ -250,14 +276,18 @@ export class LineWishes {
       const own = plain.length > 0 ? plain : statuses;
       const before = this.alerts.length;
       for (
-        const { topic, field, formula, offline } of mode === "all" || own.length === 1 ? own : []
+        const status of mode === "all" || own.length === 1 ? own : []
       ) {
+        const { topic, field, formula, offline } = status;
         const raw = sources.find((source) => source.topic === topic)?.values()
           .find((last) => last.field === field)?.value ?? undefined;
-        const condition = conditionFor(formula, offline, raw);
-        if (!isKeepable(topic)) return REASONS.topic;
-        if (condition && hasColumnText(formula.path)) {
-          this.#addStatus(topic, formula.path, condition, raw);
+        const conditions = hasColumnText(formula.path) ? conditionsFor(formula, offline, raw) : [];
+        const refusal = this.#refusalOf(topic);
+        if (refusal) return refusal;
+        const [described] = this.context.descriptions.of(topic, field);
+        const description = described ? undefined : meaning.statusDescription(status);
+        for (const condition of conditions) {
+          this.#addStatus(topic, formula.path, condition, raw, description);
         }
       }
       return this.alerts.length > before ? undefined : REASONS.condition;
