@@ -113,12 +113,12 @@ function announcedName({ id, devices }: DeviceLine): string | undefined {
     (devices.some((device) => device.id === id && device.values.length > 0) ? id : undefined);
 }
 
-function isListed(line: DeviceLine): boolean {
-  const { devices, sources, entry, alerts } = line;
-  if (devices.length > 0 && devices.every(({ isRetired }) => isRetired)) return alerts.length > 0;
-  // A gateway that is known only by its status is not listed before that has spoken.
-  return sources.length > 0 || entry !== undefined || announcedName(line) !== undefined;
-}
+/** A gateway that is known only by its status is not listed before that has spoken. */
+const isKnown = (line: DeviceLine) =>
+  line.sources.length > 0 || line.entry !== undefined || announcedName(line) !== undefined;
+
+const isRetired = ({ devices, alerts, hasHazard }: DeviceLine) =>
+  devices.length > 0 && devices.every((it) => it.isRetired) && alerts.length === 0 && !hasHazard;
 
 export function* linesOf(parts: LineParts): Steps<DeviceLine[]> {
   const { entries, descriptions, announced, nowMs } = parts;
@@ -174,7 +174,7 @@ export function* linesOf(parts: LineParts): Steps<DeviceLine[]> {
     const hasLine = lines.has(entry.id) || parts.listsUnheard && !entry.hidden;
     if (hasLine) lineOf(entry.id, () => entry.id.split("/")).entry = entry;
   }
-  const all = [...lines.values()].filter(isListed);
+  const all = [...lines.values()].filter(isKnown);
   const names = yield* shortNames(all.map(({ path }) => path));
   for (const [i, line] of all.entries()) {
     line.name = line.entry?.name ?? announcedName(line) ?? names[i];
@@ -182,5 +182,5 @@ export function* linesOf(parts: LineParts): Steps<DeviceLine[]> {
     line.judge(nowMs, (topic) => deaths.get(topic));
     yield readSigns(line, descriptions);
   }
-  return all;
+  return all.filter((line) => !isRetired(line));
 }

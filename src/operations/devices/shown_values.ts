@@ -106,8 +106,8 @@ function isOn({ announced, last: { value }, own }: NamedValue): boolean {
 
 function reportsHazard(value: NamedValue): boolean {
   const { announced, key, last } = value;
-  const isUnderstood = announced?.binary !== undefined && announced.formula.form !== "unknown";
-  return isUnderstood ? hazardOf(announced) !== undefined && isOn(value) : isHazard(key, last);
+  const binary = announced && last.value !== null && binaryOf(announced, last.value, value.own);
+  return binary ? binary.isOn && hazardOf(announced) !== undefined : isHazard(key, last);
 }
 
 /** Sets what a line's values say of its battery and of hazards. */

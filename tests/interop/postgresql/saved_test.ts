@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { hasHistory } from "../../compat/release.ts";
+import { sensor } from "../../operations/devices/announcing.ts";
 import { playLife } from "../../operations/saved/life.ts";
 import { killDuringSave } from "../../operations/saved/retained.ts";
 import { SavingSite } from "../../operations/saved/site.ts";
@@ -42,4 +43,18 @@ Deno.test("a further column rewrites no table, and the devices are listed while 
   assert.deepEqual(columns.filter(({ filling }) => filling).map(({ name }) => name), ["power"]);
   assert.equal((await site.get(`ingest/${table}/devices`)).rows.length, 2);
   assert.equal((await site.get("messages/stored", { topic: "pg/b" })).tables[0].table, table);
+});
+
+Deno.test("Keep history makes its tables, also for keys that are PostgreSQL's own names", async () => {
+  await using site = await SavingSite.start({ server });
+  const fields = ["xmin", "user", "Power", "POWER"];
+  for (const [topic, payload] of fields.map((field) => sensor("pg", field, "W"))) {
+    await site.publish(topic, payload);
+  }
+  const { changes } = await site.get("devices/history");
+  await site.change("several", { changes, retained: true });
+  await site.publish("lab/pg", Object.fromEntries(fields.map((field, i) => [field, i])));
+  const { columns } = changes[0].route;
+  const cells = Object.keys(columns).map((name) => `"${name}"`).join(" + ");
+  assert.deepEqual(await site.sql(`SELECT ${cells} FROM lab`), [6]);
 });

@@ -383,3 +383,12 @@ Deno.test("after a restart the list needs no announcement in the tree, and Topic
   assert.deepEqual(await linesByName(server), { A: "ok t=1°C" });
   await until("the topics", async () => (await server.answer("topics")).total === 2);
 });
+
+Deno.test("a long list is read from an append channel", async () => {
+  await using server = await InProcessServer.start({
+    more: "channels: {log: {type: append, filter: zigbee2mqtt/#}}\n",
+  });
+  await server.publish(zigbeeList({ plug: [numeric("power", "W", { more: "x".repeat(20_000) })] }));
+  await server.publish(["zigbee2mqtt/plug", { power: 1 }]);
+  assert.deepEqual(await linesByName(server), { plug: "ok Power=1W" });
+});

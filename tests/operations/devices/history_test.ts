@@ -317,6 +317,7 @@ Deno.test("devices as they really come", async (test) => {
           pl_on: true,
           pl_off: false,
         }),
+        entity("binary_sensor", "python", "wet", { ...WET, pl_on: true, pl_off: false }),
         sensor("deep", "t", "°C", { stat_t: "a/".repeat(300) + "b" }),
         sensor("brace", "t", "°C", { stat_t: "a/{b}" }),
         sensor("blank", "t", "°C", { avty_t: "lab/blank/up", pl_not_avail: "", exp_aft: 90_000.5 }),
@@ -326,11 +327,12 @@ Deno.test("devices as they really come", async (test) => {
       assert.deepEqual(await server.problems("rule_unmatched"), []);
       await server.publish(
         ["lab/stove", "heavy"],
+        ["lab/python", "True"],
         ["lab/plant", { water_leak: true }],
         ["zigbee2mqtt/tuya", { smoke_state: "alarm", battery_level: "low" }],
       );
       const titles = (await site.alerts()).map((text) => text.split(":")[0]);
-      assert.deepEqual(titles, ["Gas", "Leak", "Low battery", "Smoke"]);
+      assert.deepEqual(titles, ["Gas", "Leak", "Leak", "Low battery", "Smoke"]);
     },
   );
 
@@ -344,4 +346,31 @@ Deno.test("devices as they really come", async (test) => {
     const lines = await linesByName(server);
     assert.deepEqual([lines.old, lines.new], [undefined, "ok Temperature=2°C"]);
   });
+
+  await rule("a name that is used again belongs to its new device", async () => {
+    await server.publish(zigbeeList({ garage: exposes, ...others, new: exposes }));
+    server.time.passAtOnce(MINUTE);
+    await server.publish(["zigbee2mqtt/garage", { temperature: 8 }], ["zigbee2mqtt/new", {
+      temperature: -19,
+    }]);
+    await site.keep();
+    const lines = await linesByName(server);
+    assert.deepEqual([lines.garage, lines.new], ["ok Temperature=8°C", "ok Temperature=-19°C"]);
+  });
+});
+
+Deno.test("a device that comes under a rule's wildcard with its route gets no second rule", async () => {
+  await using server = await start();
+  const site = new Site(server);
+  const exposes = [binary("water_leak")];
+  const first = { group: [numeric("x")], sink: exposes, bath: exposes };
+  await server.publish(zigbeeList(first));
+  await site.page.change("set-device", {
+    device: { id: "announced/zigbee2mqtt_0x1", hidden: true },
+  });
+  assert.equal((await site.keep()).tables[0].filters.length, 2);
+  await server.publish(zigbeeList({ ...first, cellar: exposes }));
+  await site.keep();
+  await server.publish(["zigbee2mqtt/cellar", { water_leak: true }]);
+  assert.equal((await site.alerts()).length, 1);
 });

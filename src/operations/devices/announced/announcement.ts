@@ -67,7 +67,7 @@ export interface Announcement {
 export const LONGEST_ANNOUNCEMENT = 256 * 1024;
 
 /** The largest known devices have some hundred values. */
-export const MOST_VALUES = 1_000;
+export const MOST_VALUES = 500;
 
 const LONGEST = { name: 200, unit: 50, topic: 1_024 };
 

@@ -16,14 +16,24 @@ interface GuessedGroup {
 export class Homes {
   readonly #groups = new Map<string, GuessedGroup>();
   readonly #guesses = new Map<AnnouncedDevice, Set<string>>();
+  readonly #ids: ReadonlySet<string>;
   readonly #lines = new Map<AnnouncedDevice, string>();
 
   /** @param guessed the id that the guess gives each topic */
   constructor(
     private readonly index: DeviceIndex,
     private readonly guessed: ReadonlyMap<string, string>,
-    private readonly claimOf: (topic: string) => DeviceEntry | undefined,
-  ) {}
+    private readonly entryOf: (topic: string) => DeviceEntry | undefined,
+  ) {
+    this.#ids = new Set(index.devices.map(({ id }) => id));
+  }
+
+  /** A saved device loses a topic that it has left to another, as when a name is used again. */
+  #claimOf(topic: string): DeviceEntry | undefined {
+    const entry = this.entryOf(topic);
+    const owners = entry && this.#ids.has(entry.id) ? this.index.devicesOf(topic) : [];
+    return owners.length > 0 && owners.every(({ id }) => id !== entry!.id) ? undefined : entry;
+  }
 
   *settle(sources: readonly DeviceSource[], entries: readonly DeviceEntry[]): Steps<void> {
     if (this.index.devices.length === 0) return;
@@ -50,7 +60,7 @@ export class Homes {
     if (name !== undefined && named.has(id)) return id;
     const [claim, ...others] = new Set(
       (values.length > 0 ? values.map(({ topic }) => topic) : topics.slice(0, 1))
-        .map(this.claimOf),
+        .map((topic) => this.#claimOf(topic)),
     );
     if (claim !== undefined && others.length === 0) return claim.id;
     const guesses = [...this.#guesses.get(device) ?? []].sort();
@@ -70,7 +80,7 @@ export class Homes {
   /** Returns the ids of the lines that have a topic, or none if the guess decides. */
   linesOf(topic: string): string[] {
     const own = this.index.devicesOf(topic).map((device) => this.lineOf(device));
-    const claim = this.claimOf(topic)?.id;
+    const claim = this.#claimOf(topic)?.id;
     if (claim !== undefined && !own.includes(claim)) return [claim];
     if (own.length > 0) return [...new Set(own)];
     const id = this.guessed.get(topic);

@@ -122,7 +122,9 @@ class Draft {
   availability: Availability | undefined;
 
   constructor(parts: readonly Announcement[]) {
-    this.parts = parts.toSorted((a, b) => Number(a.isOfList ?? 0) - Number(b.isOfList ?? 0));
+    // A device that has moved to another Zigbee2MQTT may be disabled in the first.
+    const rank = ({ isOfList, isRetired }: Announcement) => isRetired ? 2 : isOfList ? 1 : 0;
+    this.parts = parts.toSorted((a, b) => rank(a) - rank(b));
     this.keys = [...new Set(parts.flatMap(({ keys }) => keys))].sort();
     this.availability = commonAvailability(parts);
   }
@@ -147,7 +149,7 @@ class Draft {
       topics,
       availability,
       sleeps: parts.some(({ sleeps }) => sleeps),
-      isRetired: parts.some(({ isRetired }) => isRetired),
+      isRetired: parts.find(({ isOfList }) => isOfList)?.isRetired === true,
       isZigbee: this.keys.some((each) => each.startsWith(zigbeeKey(""))),
     };
   }

@@ -2,6 +2,7 @@
  * Keeps what the announcements say, for as long as somebody asks for the list. Storage has the
  * retained ones. The topic tree has the others, and shows which have changed.
  */
+import { TopicRecords } from "../../../broker/channels/append/topic_records.ts";
 import { Pace } from "../../../platform/async/pace.ts";
 import { inSlices, type Steps } from "../../../platform/async/steps.ts";
 import type { OperationsCore } from "../../core.ts";
@@ -192,6 +193,11 @@ export class AnnouncementReader {
   async #payloadOf(topic: string): Promise<Uint8Array> {
     const seen = this.tree.last(topic);
     if (seen && seen.payload.length === seen.bytes) return seen.payload.slice();
+    const channel = this.broker.routes.holder(topic);
+    if (channel?.kind === "append") {
+      const records = await TopicRecords.open(channel, topic, { from: undefined, to: undefined });
+      return (await records.newest(1, ({ message }) => message.payload))[0] ?? new Uint8Array();
+    }
     return (await currentValue(this.broker, topic))?.message.payload ?? new Uint8Array();
   }
 

@@ -19,7 +19,6 @@ const UNITS: readonly (readonly [RegExp, string])[] = [
   [/^(Humidity|Moisture)$/, "%"],
   [/^Illuminance$/, "lx"],
   [/^(CarbonDioxide|eCO2)$/, "ppm"],
-  [/^Distance$/, "cm"],
   [/^Weight$/, "kg"],
   [/^TVOC$/, "ppb"],
   [/^(PM|CF)(1|2\.5|4|10)$/, "µg/m³"],

@@ -1,10 +1,17 @@
 /** Finds the conditions of the usual alerts. Rules judge raw values. */
 import type { ValueDescription } from "../../../topics/descriptions.ts";
-import type { PayloadValue } from "../../topics/values.ts";
+import { isStateValue, type PayloadValue } from "../../topics/values.ts";
 import type { AnnouncedValue } from "../announced/announcement.ts";
-import type { Formula } from "../announced/formula.ts";
+import { type Formula, isBarePath } from "../announced/formula.ts";
 import { keyOf } from "../announced/line_values.ts";
-import { hazardOf, isOfBattery, isOneValue, isSameWord, rawWord } from "../announced/meaning.ts";
+import {
+  binaryOf,
+  hazardOf,
+  isOfBattery,
+  isOneValue,
+  isSameWord,
+  rawWord,
+} from "../announced/meaning.ts";
 import { lowBatteryOf } from "../battery.ts";
 import { alarmOf, hazardNamed } from "../signs.ts";
 import type { AlertKind } from "./answers.ts";
@@ -32,6 +39,18 @@ function equalsAny(values: readonly PayloadValue[]): UsualCondition[] {
     : distinct.map((value) => ({ key: "equals", value }));
 }
 
+/** Returns how the device will write `word`, judging by its last value. */
+function spellingsOf(formula: Formula, word: PayloadValue, raw?: PayloadValue): PayloadValue[] {
+  if (formula.form === "number" && !isStateValue(word)) return [Number(word)];
+  if (typeof word !== "boolean") {
+    return [typeof raw === "string" ? `${word}` : rawWord(formula, word)];
+  }
+  // A device that is written in Python sends `True`.
+  const capital = word ? "True" : "False";
+  if (typeof raw === "string") return [/^[TF]/.test(raw) ? capital : `${word}`];
+  return raw === undefined && isBarePath(formula.path) ? [capital, `${word}`] : [word];
+}
+
 /**
  * Returns the conditions of which one is met when the formula gives `word`, if rules can tell that.
  * @param raw the last value, if there is one
@@ -43,7 +62,7 @@ export function conditionsFor(
 ): UsualCondition[] {
   const isPlain = formula.form === "raw" ||
     formula.form === "number" && formula.scale === 1 && formula.offset === 0;
-  if (isPlain) return equalsAny([typeof raw === "string" ? `${word}` : rawWord(formula, word)]);
+  if (isPlain) return equalsAny(spellingsOf(formula, word, raw));
   if (formula.form === "table") {
     return equalsAny(formula.words.flatMap(([raw, each]) => isSameWord(each, word) ? raw : []));
   }
@@ -89,6 +108,10 @@ export function announcedAlarm(
 ): UsualAlarm | undefined {
   const { formula, binary, isNumber } = value;
   const kind = hazardOf(value) ?? (binary && isOfBattery(value) ? "battery" : undefined);
+  // What the device really sends outranks an announcement that does not fit it.
+  const guessed = kind && raw !== undefined && !binaryOf(value, raw) &&
+    guessedAlarm(keyOf(value), raw, about);
+  if (guessed) return guessed;
   if (kind) return { kind, conditions: conditionsFor(formula, binary!.on, raw) };
   if (formula.form !== "raw" && formula.form !== "number" || value.isSwitch) return undefined;
   const name = isOfBattery(value) ? "battery" : keyOf(value);

@@ -7,7 +7,8 @@ import type { Settings } from "../../../config/settings.ts";
 import { pathText } from "../../../topics/descriptions.ts";
 import type { DeviceIndex } from "../announced/device_index.ts";
 import { isBarePath } from "../announced/formula.ts";
-import { isKeepable, type LineWishes, type WantedValue } from "./wishes.ts";
+import { isKeepable } from "./storable.ts";
+import type { LineWishes, WantedValue } from "./wishes.ts";
 
 /** Beyond the saved topics, so many others stay with a device if its announcement goes. */
 const MOST_OTHER_TOPICS = 20;
@@ -58,15 +59,16 @@ export class EntryPlan {
     if (announced === undefined || isUsers || this.#ofMainFile.has(id)) return [];
     const heard = had.length > 0 ? [] : sources.slice(0, MOST_OTHER_TOPICS)
       .map(({ topic }) => this.index.filterOf(topic) ?? topic);
+    const isOwn = (topic: string) =>
+      this.index.devicesOf(topic).every((each) => devices.includes(each));
     const further = [...new Set([...values.map(({ topic }) => topic), ...heard])].filter((topic) =>
-      !had.includes(topic) && isKeepable(topic) &&
-      this.index.devicesOf(topic).every((each) => devices.includes(each))
+      !had.includes(topic) && isKeepable(topic) && isOwn(topic)
     );
     if (further.length === 0 && entry?.name !== undefined) return [];
     // Where the name is the topic, as in Zigbee2MQTT, the owner has renamed both.
     const isRenamed = had.some((topic) => topic.endsWith(`/${entry!.name}`)) &&
       further.some((topic) => topic.endsWith(`/${announced}`));
-    const topics = [...had, ...further];
+    const topics = [...had.filter(isOwn), ...further];
     const name = isRenamed ? announced : line.name;
     return [{ change: "set-device", device: { id, name, ...topics.length > 0 && { topics } } }];
   }

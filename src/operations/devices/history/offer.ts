@@ -22,7 +22,7 @@ import { EntryPlan } from "./entries.ts";
 import { FilterFinder } from "./filters.ts";
 import { omissions } from "./omissions.ts";
 import { PresentTables } from "./present_tables.ts";
-import { RulePlan } from "./rule_plan.ts";
+import { type RuleParts, RulePlan } from "./rule_plan.ts";
 import { type PlannedTable, TablePlan } from "./table_plan.ts";
 import { documentIn, LineWishes, type WishContext } from "./wishes.ts";
 
@@ -67,6 +67,7 @@ export interface OfferParts {
   /** The names in the database. */
   readonly stored: readonly string[];
   readonly removed: readonly TableWithRoutes[];
+  readonly firing: RuleParts["firing"];
   readonly nowMs: number;
 }
 
@@ -88,7 +89,7 @@ export class OfferMaker {
   }
 
   *offer(): Steps<HistoryOffer> {
-    const { chosen, settings, tree, index, known, nowMs } = this.parts;
+    const { chosen, settings, tree, index, known, firing, nowMs } = this.parts;
     const [present, plan] = [this.#present, this.#plan];
     const context = wishContext(settings, tree);
     const entryPlan = new EntryPlan(settings, index);
@@ -126,6 +127,7 @@ export class OfferMaker {
       finder,
       feeds,
       isRetained,
+      firing,
       nowMs,
     })
       .offers(wishes);

@@ -1,5 +1,24 @@
+/** Says why a value gets no history, or a device no alert. */
 import type { DeviceLine } from "../line.ts";
 import type { Omission } from "./answers.ts";
+
+export const REASONS = {
+  topic:
+    "A topic with $ or a wide wildcard is not taken from an announcement. Open the topic, and save it there.",
+  route: "No route can have its topic.",
+  key: "No column can read its key.",
+  format: "Its messages need a table of their own kind. Open the topic, and save it there.",
+  shared: "It is computed from the same field as another value, and the table keeps that field.",
+  template: "Its template cannot be expressed, so it is kept raw and without a unit.",
+  condition: "No rule can express what their announcement tests. Add an alert at the value's plot.",
+  storage: "They store energy, so a low charge is usual.",
+  voltage: "They give no percentage, so choose a limit at the battery's plot.",
+  sleeps: "They sleep, so it is usual that they are offline.",
+  zigbee: "Zigbee2MQTT does not say when they die. Set availability.enabled to true in its " +
+    "configuration.yaml, and press Keep history again.",
+  noStatus: "They have no status topic of their own. If they report regularly, add an alert on " +
+    "silence at one of their plots.",
+} as const;
 
 /** Groups what devices lack by its reason. */
 export function omissions(

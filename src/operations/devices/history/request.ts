@@ -31,13 +31,25 @@ export async function offerOf(
     (data) => removedTables(data, routed, nowMs),
   ) ?? [];
   const known = new Set<string>();
+  const firing = new Set<string>();
   const chosen: DeviceLine[] = [];
   await tree.visitKnown(({ topic }) => known.add(topic));
   await visitAll(lines, clock, (line) => {
     for (const { topic } of line.sources) known.add(topic);
     for (const { topics } of line.devices) for (const topic of topics) known.add(topic);
+    for (const { rule } of line.alerts) firing.add(rule);
     if (isChosen(line)) chosen.push(line);
   });
-  const maker = new OfferMaker({ chosen, settings, tree, index, known, stored, removed, nowMs });
+  const maker = new OfferMaker({
+    chosen,
+    settings,
+    tree,
+    index,
+    known,
+    stored,
+    removed,
+    firing,
+    nowMs,
+  });
   return await inSlices(maker.offer(), new Pace(clock, 4, 2));
 }

@@ -46,6 +46,8 @@ export interface RuleParts {
   /** Returns true if a table stores the topic, or will, and its messages may have the path. */
   readonly feeds: (table: string, topic: string, path: FieldPath) => boolean;
   readonly isRetained: (topic: string) => boolean;
+  /** The names of the rules that fire. */
+  readonly firing: ReadonlySet<string>;
   readonly nowMs: number;
 }
 
@@ -61,9 +63,12 @@ export class RulePlan {
     this.#rules = Map.groupBy(rules, (rule) => rule.text("table"));
   }
 
-  /** Returns true if a rule judges the value already, whatever its limit. */
-  #isWatched({ value: { topic, path }, condition: { key } }: WantedAlert): boolean {
-    return this.parts.present.storing(topic).some(({ table }) =>
+  /** Returns true if a rule judges the value already, or will once it has its route. */
+  #isWatched({ value, condition: { key } }: WantedAlert): boolean {
+    const { present, plan } = this.parts;
+    const { topic, path } = value;
+    const planned = present.all.filter(({ table }) => table.name === plan.placeOf(value).table);
+    return [...present.storing(topic), ...planned].some(({ table }) =>
       this.#rules.get(table.name)?.some((rule) => {
         const has = (key: string) => rule.settings.has(key);
         if (!covers(rule.text("topic") ?? "#", topic) || has("devices")) return false;
@@ -83,7 +88,11 @@ export class RulePlan {
     return new Map(
       savedRules(this.parts.settings).flatMap((rule) => {
         const { topic, ...others } = writtenKeys(rule);
-        return topic && isDeepStrictEqual(others, texts) ? [[`${topic}`, rule.name] as const] : [];
+        // A new rule would send a firing alert again, and end its mute.
+        const isQuiet = !this.parts.firing.has(rule.name);
+        return topic && isQuiet && isDeepStrictEqual(others, texts)
+          ? [[`${topic}`, rule.name] as const]
+          : [];
       }),
     );
   }

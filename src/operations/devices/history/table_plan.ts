@@ -6,14 +6,18 @@ import { singleValueColumns } from "../../../config/ingest/single_values.ts";
 import { BARE_FIELD, pathText } from "../../../topics/descriptions.ts";
 import { covers } from "../../../topics/filter.ts";
 import { columnsIn, firstRollup } from "../../topics/grown_table.ts";
+import { periodMsOf } from "../../topics/removed_routes.ts";
 import { freeName, MOST_COLUMNS } from "../../topics/suggested_columns.ts";
-import { ROW_DAYS } from "../../topics/suggestion.ts";
+import { DAY_MS, ROW_DAYS } from "../../topics/suggestion.ts";
 import { tableName } from "../../topics/table_name.ts";
 import { isBarePath } from "../announced/formula.ts";
 import { isSerial, sharedDepth } from "../levels.ts";
 import type { DeviceLine } from "../line.ts";
 import { columnFor, type PathColumn, type PresentTables } from "./present_tables.ts";
 import type { WantedValue } from "./wishes.ts";
+
+/** A shorter retention was meant for the topics that the table has. */
+const SHORTEST_SHARED_MS = 7 * DAY_MS;
 
 const SINGLE_VALUE = {
   number: { type: "REAL", from: BARE_FIELD },
@@ -64,6 +68,10 @@ export class PlannedTable {
     const { levels, unique, rollups = [] } = this.keys;
     return !levels && !unique && this.columns.every(({ type }) => type !== "TIMESTAMP") &&
       rollups.every(({ by }) => `${by}` === "_topic");
+  }
+
+  get keepsLong(): boolean {
+    return (periodMsOf(this.keys) ?? Infinity) >= SHORTEST_SHARED_MS;
   }
 
   /** Returns true if it has the columns for these values, or room for them. */
@@ -167,8 +175,8 @@ export class TablePlan {
     const [{ topic, path }] = values;
     const family = familyOf(values[0], line);
     const stem = tableName([family], []);
-    const isKin = ({ name, takesTopics }: PlannedTable) =>
-      name.startsWith(stem) && /^\d*$/.test(name.slice(stem.length)) && takesTopics;
+    const isKin = ({ name, takesTopics, keepsLong }: PlannedTable) =>
+      name.startsWith(stem) && /^\d*$/.test(name.slice(stem.length)) && takesTopics && keepsLong;
     while (values.length > 0) {
       const part = values.splice(0, MOST_COLUMNS);
       const table = this.tables.find((each) =>

@@ -1,27 +1,22 @@
 /** Chooses what Keep history saves of one line, and which of that the usual alerts can watch. */
-import { isDeepStrictEqual } from "node:util";
 import { pathOf } from "../../../config/ingest/items.ts";
 import { readSparkplugTopic } from "../../../ingest/payloads/sparkplug_topic.ts";
 import { valueAt } from "../../../storage/tables/column_values.ts";
 import {
   type Descriptions,
   type FieldPath,
-  pathText,
   type ValueDescription,
   withUnit,
 } from "../../../topics/descriptions.ts";
 import { deviceFields } from "../../topics/device_fields.ts";
 import { parsedPayload } from "../../topics/fields.ts";
 import type { SeenTopic } from "../../topics/seen.ts";
-import { isStateValue, type PayloadValue } from "../../topics/values.ts";
+import { type PayloadValue } from "../../topics/values.ts";
 import { type AnnouncedValue, fieldOf } from "../announced/announcement.ts";
-import { isOwnFilter } from "../announced/device_index.ts";
-import { isBarePath } from "../announced/formula.ts";
 import { keyOf } from "../announced/line_values.ts";
 import * as meaning from "../announced/meaning.ts";
 import { expiringValues } from "../announced/presence.ts";
 import { isAboutBattery } from "../battery.ts";
-import { mayBeOfDevice } from "../levels.ts";
 import type { DeviceLine } from "../line.ts";
 import { isStatus, statusIn } from "../message.ts";
 import { fieldName, Rank } from "../ranking.ts";
@@ -35,6 +30,8 @@ import {
   guessedAlarm,
   type UsualCondition,
 } from "./conditions.ts";
+import { REASONS } from "./omissions.ts";
+import { hasColumnText, isKeepable, typesOf } from "./storable.ts";
 
 export type WantedType = "REAL" | "TEXT";
 
@@ -64,24 +61,6 @@ export interface WantedAlert {
   readonly condition: UsualCondition;
 }
 
-export const REASONS = {
-  topic:
-    "A topic with $ or a wide wildcard is not taken from an announcement. Open the topic, and save it there.",
-  route: "No route can have its topic.",
-  key: "No column can read its key.",
-  format: "Its messages need a table of their own kind. Open the topic, and save it there.",
-  shared: "It is computed from the same field as another value, and the table keeps that field.",
-  template: "Its template cannot be expressed, so it is kept raw and without a unit.",
-  condition: "No rule can express what their announcement tests. Add an alert at the value's plot.",
-  storage: "They store energy, so a low charge is usual.",
-  voltage: "They give no percentage, so choose a limit at the battery's plot.",
-  sleeps: "They sleep, so it is usual that they are offline.",
-  zigbee: "Zigbee2MQTT does not say when they die. Set availability.enabled to true in its " +
-    "configuration.yaml, and press Keep history again.",
-  noStatus: "They have no status topic of their own. If they report regularly, add an alert on " +
-    "silence at one of their plots.",
-} as const;
-
 /** A solar inverter that reports only by day is silent for less. */
 const SHORTEST_SILENCE_MS = 25 * 3_600_000;
 
@@ -95,27 +74,6 @@ export interface WishContext {
 
 export function documentIn(seen: SeenTopic | undefined): unknown {
   return seen && seen.payload.length === seen.bytes ? parsedPayload(seen.payload) : undefined;
-}
-
-/** The tables of an announced topic must not follow a filter of the announcer's choice. */
-export const isKeepable = (topic: string) =>
-  !/[#$]/.test(topic) && isOwnFilter(topic) && mayBeOfDevice(topic);
-
-function hasColumnText(path: FieldPath): boolean {
-  const text = pathText(path);
-  return text.length <= 200 && !text.includes("${") && text.isWellFormed() &&
-    isDeepStrictEqual(pathOf(text), path);
-}
-
-function typesOf(path: FieldPath, raw: PayloadValue | undefined, condition?: UsualCondition) {
-  // Only a column of numbers takes `false` and 0 for the same.
-  const needsNumber = condition?.key === "above" || condition?.key === "below" ||
-    condition?.key === "not_equals" && condition.value === false;
-  if (needsNumber) return ["REAL"] as const;
-  if (typeof condition?.value === "string") return ["TEXT"] as const;
-  if (raw === undefined || typeof raw === "string" && isStateValue(raw)) return ["TEXT"] as const;
-  const isText = isBarePath(path) && (condition !== undefined || typeof raw === "boolean");
-  return isText ? ["TEXT", "REAL"] as const : ["REAL", "TEXT"] as const;
 }
 
 function lastOf(value: LineValue | undefined): WantedValue["last"] {
