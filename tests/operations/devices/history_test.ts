@@ -1,5 +1,6 @@
 /** Keep history: its offer, and what follows from saving that. */
 import assert from "node:assert/strict";
+import { cheapHash } from "../../auth/cheap_hash.ts";
 import { InProcessServer, MINUTE, rulesOf, type Sent } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { PageRequests } from "../saved/page_requests.ts";
@@ -8,6 +9,7 @@ import {
   binary,
   entity,
   linesByName,
+  lineText,
   listed,
   numeric,
   retained,
@@ -373,4 +375,28 @@ Deno.test("a device that comes under a rule's wildcard with its route gets no se
   await site.keep();
   await server.publish(["zigbee2mqtt/cellar", { water_leak: true }]);
   assert.equal((await site.alerts()).length, 1);
+});
+
+Deno.test("a login with scopes gets no offer, and one for a table alone sees no announcement", async () => {
+  await using server = new InProcessServer({
+    editsFile: "edits.yaml",
+    more: "ingest: {routes: ['lab/+:lab']}\n",
+  });
+  const scopes = { table: "/v1/operations/ingest/lab", reader: "/v1/operations" };
+  for (const [name, scope] of Object.entries(scopes)) {
+    const line = `${name}:${cheapHash("secret")}:${scope}\n`;
+    Deno.writeTextFileSync(`${server.place.directory}/operators`, line, { append: true });
+  }
+  await server.start();
+  await server.publish(sensor("tank", "t", "°C"), ["lab/tank", { t: 1 }]);
+  assert.deepEqual(await linesByName(server), { TANK: "ok t=1°C" });
+  const { rows } = JSON.parse((await server.request("devices", "GET", "table")).body);
+  assert.deepEqual(rows.map((row) => [row.name, lineText(row), row.saved]), [[
+    "tank",
+    "ok t=1",
+    null,
+  ]]);
+  for (const name of Object.keys(scopes)) {
+    assert.equal((await server.request("devices/history", "GET", name)).status, 403);
+  }
 });

@@ -165,7 +165,9 @@ function* leaveToGateways(drafts: Draft[]): Steps<void> {
     yield;
   }
   for (const [topic, own] of users) {
-    if (own.length === 1) continue;
+    // A device that was flashed anew may still be announced under its old id too.
+    const firstValues = own.map(({ parts: [{ values: [first] }] }) => first && placeKey(first));
+    if (own.length === 1 || firstValues[0] && new Set(firstValues).size === 1) continue;
     const vias = new Set(own.flatMap(({ parts }) => parts.find(({ via }) => via)?.via ?? []));
     const gateway = own.find(({ keys, parts }) =>
       keys.some((key) => vias.has(key)) ||
