@@ -89,11 +89,12 @@ export class ImportBatches {
   #completed(message: Message): Message {
     const { messageId, timestamp } = message;
     if (messageId !== "" && timestamp !== 0n) return message;
+    const nowMs = toMilliseconds(clock.wall());
     return {
       ...message,
-      messageId: messageId || this.#ids.messageId(),
+      messageId: messageId || this.#ids.messageId(nowMs),
       // Without the clock's epoch, this time cannot outrank the header of a dead letter.
-      timestamp: timestamp || fromMilliseconds(toMilliseconds(clock.wall())),
+      timestamp: timestamp || fromMilliseconds(nowMs),
     };
   }
 
