@@ -47,7 +47,7 @@ export interface Messages {
 
 export type Retriable = Messages & { readonly retry: QueueAction };
 
-export interface AmqpQueueRow {
+interface AmqpQueueRow {
   readonly queue: string;
   readonly stored: boolean;
   readonly ready: number;

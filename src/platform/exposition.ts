@@ -3,7 +3,7 @@
 export const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** The label values must be in the same order as the metric's label names. */
-export type Add = (value: number, ...labels: readonly string[]) => void;
+type Add = (value: number, ...labels: readonly string[]) => void;
 
 /** The name and labels of a metric must not change once released. */
 export interface Family<From> {

@@ -129,7 +129,7 @@ export class Centre {
   }
 }
 
-export class Gateway {
+class Gateway {
   /** `log[offset]` is a record. Offset 0 is never used. */
   disk = { log: [null], floor: 1, position: undefined, note: undefined, held: {} };
   /** How often a centre has shown a loss. */

@@ -14,7 +14,7 @@ import { patient, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
 const DAY = 24 * 3_600_000;
-export const TODAY = Math.floor(Date.now() / DAY) * DAY;
+const TODAY = Math.floor(Date.now() / DAY) * DAY;
 
 export function daysAgo(days: number): number {
   return TODAY - days * DAY;

@@ -16,7 +16,7 @@ export class Broken extends Error {
  * `stored`: PUBACK or PUBCOMP came. `unsure`: the answer was lost on its way. `never`: refused, or given up
  * before its PUBREL: nobody may see it.
  */
-export type Fate = "sent" | "held" | "freed" | "stored" | "unsure" | "never";
+type Fate = "sent" | "held" | "freed" | "stored" | "unsure" | "never";
 
 export interface Publish {
   readonly mark: string;
@@ -151,7 +151,7 @@ export interface SessionFacts {
   restarted: boolean;
 }
 
-export interface Held {
+interface Held {
   readonly client: string;
   readonly connection: number;
   readonly deliveryId: string;

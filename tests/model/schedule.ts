@@ -8,9 +8,9 @@ import type { Random } from "../support/random.ts";
 export type StorageKind = "sqlite" | "memory";
 
 /** The clients that a schedule moves. */
-export const CLIENTS = ["anna", "bert", "cleo", "dora"] as const;
+const CLIENTS = ["anna", "bert", "cleo", "dora"] as const;
 
-export interface Connect {
+interface Connect {
   readonly do: "connect";
   readonly client: string;
   readonly level: 4 | 5;
@@ -24,7 +24,7 @@ export interface Connect {
  * `pick` chooses among what there is when the step comes (deliveries on the wire, exchanges, ids seen):
  * its remainder counts.
  */
-export type Action =
+type Action =
   | Connect
   /** A CONNECT that gets no session: refused for its Will, or gone before its CONNACK. */
   | {
@@ -85,7 +85,7 @@ export type Action =
   | { readonly do: "crash"; readonly downMs: number }
   | { readonly do: "restart"; readonly downMs: number };
 
-export type SeekTo = "floor" | "next" | "below" | "beyond" | "middle";
+type SeekTo = "floor" | "next" | "below" | "beyond" | "middle";
 
 export type Step = Action & {
   /** Turns of the event loop before the next step; absent: until nothing is left to do. */
@@ -135,7 +135,7 @@ const TOPICS = [
 ] as const;
 
 /** What a schedule dwells on: one seed exercises a corner, all seeds together everything. */
-export const FOCUSES: readonly {
+const FOCUSES: readonly {
   readonly topics: readonly string[];
   readonly filters: readonly string[];
 }[] = [

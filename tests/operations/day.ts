@@ -273,7 +273,7 @@ export async function aDay(): Promise<Day> {
   }
 }
 
-export const ROUTES: readonly string[] = [
+const ROUTES: readonly string[] = [
   `acl?user=${MARK}`,
   "config",
   "consumers",

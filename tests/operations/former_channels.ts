@@ -28,7 +28,7 @@ export async function restartWith(plant: OperatedPlant, ...lines: string[]): Pro
   await plant.broker.startAgain();
 }
 
-export async function reloadWith(plant: OperatedPlant, ...lines: string[]): Promise<void> {
+async function reloadWith(plant: OperatedPlant, ...lines: string[]): Promise<void> {
   setChannels(plant, ...lines);
   await plant.broker.reload();
 }

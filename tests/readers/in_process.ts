@@ -52,7 +52,7 @@ export async function checkHistories(
 }
 
 /** fast-check does not return to a step that only became needless when later ones shrank. */
-export async function shortened(history: History, provider: StorageKind, rule: string) {
+async function shortened(history: History, provider: StorageKind, rule: string) {
   for (let i = history.steps.length - 1; i >= 0; i--) {
     const shorter = { ...history, steps: history.steps.toSpliced(i, 1) };
     if ((await playInProcess(shorter, provider)).rule === rule) history = shorter;

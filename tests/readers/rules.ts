@@ -45,7 +45,7 @@ function wants({ name }: Client, subscription: Subscription, message: Message): 
 }
 
 /** True if a filter has asked for the message from before its PUBLISH until now. */
-export function stayedSubscribed(client: Client, message: Message): boolean {
+function stayedSubscribed(client: Client, message: Message): boolean {
   return matching(client.journal.subscribed, message).some((each) =>
     before(each.versions[0].subscribe, message.publish) && wants(client, each, message)
   );

@@ -60,7 +60,7 @@ export function generateTopic(random: Random): string {
 }
 
 /** A Topic Filter, some of them shared, with wildcards where they may stand. */
-export function generateFilter(random: Random): string {
+function generateFilter(random: Random): string {
   const levels = generateTopic(random).split("/").map((level) => random.chance(0.2) ? "+" : level);
   if (random.chance(0.2)) levels.push("#");
   const filter = levels.join("/");
@@ -179,7 +179,7 @@ export function generateConnect(random: Random, level: Level): Generated {
   };
 }
 
-export function generatePublish(random: Random, level: Level): Generated {
+function generatePublish(random: Random, level: Level): Generated {
   const qos = generateQoS(random);
   const properties: PublishPacketProperties = level === 5
     ? present({

@@ -37,7 +37,7 @@ import { openDatabase } from "./database.ts";
 
 const RUN = fileURLToPath(new URL("../../run/tests/", import.meta.url));
 
-export type ProviderKind = "memory" | "sqlite";
+type ProviderKind = "memory" | "sqlite";
 
 /** Parts of a configuration, and whether a memory provider keeps snapshots over a graceful stop. */
 export interface HouseOptions extends BrokerOptions {

@@ -1,6 +1,6 @@
 /** Reads the text format of a scrape, version 0.0.4, and refuses what a scraper would stumble over. */
 
-export interface Sample {
+interface Sample {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }

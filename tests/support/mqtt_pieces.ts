@@ -95,7 +95,7 @@ export function two(value: number): number[] {
   return [Math.floor(value / 256) % 256, value % 256];
 }
 
-export function four(value: number): number[] {
+function four(value: number): number[] {
   return [...two(Math.floor(value / 65536)), ...two(value % 65536)];
 }
 

@@ -30,7 +30,7 @@ export const UPGRADED = [["2024.10", 1.5], ["52.31999969482422", 2], [
 export const UPGRADED_TIMES = [null, 1_782_900_000_000, 1_782_900_000_000];
 
 /** A view and an index that a user added. They depend on a column that the upgrade changes. */
-export const USERS_SQL = [
+const USERS_SQL = [
   "CREATE VIEW names AS SELECT name FROM things",
   "CREATE INDEX mine ON things (name, _id)",
 ];

@@ -326,7 +326,7 @@ export type Method = {
 
 export type MethodOf<N extends MethodName> = Extract<Method, { readonly method: N }>;
 
-export interface Argument {
+interface Argument {
   readonly name: string;
   readonly domain: Domain;
   readonly reserved: boolean;

@@ -7,7 +7,7 @@ import type { Timers } from "../../platform/time/timers.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 
 /** The most that the requests to one address may hold together, while they wait or are under way. */
-export const MOST_WAITING_BYTES = 16 * 1024 * 1024;
+const MOST_WAITING_BYTES = 16 * 1024 * 1024;
 
 /** The estimated memory of a request, without its path and body. */
 const REQUEST_BYTES = 1024;

@@ -15,7 +15,7 @@ import type { ClientTls } from "../../platform/tls/client_files.ts";
 export type JwtConfiguration = Fields<"broker.auth.jwt">;
 
 /** The maximum number of keys in a set. Issuers publish a handful. */
-export const MOST_KEYS = 256;
+const MOST_KEYS = 256;
 
 /** RFC 7518 allows no shorter RSA key, and `jose` refuses one at every check. */
 const LEAST_RSA_BITS = 2_048;

@@ -127,7 +127,7 @@ export function sessionLapse(session: Session, control: AccessControl): Lapse | 
   return session.access?.removed ? USER_REMOVED : loginLapse(login, session.clientId, control);
 }
 
-export function loginLapse(
+function loginLapse(
   login: Login,
   clientId: string,
   control: AccessControl,

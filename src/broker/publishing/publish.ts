@@ -486,7 +486,7 @@ export class Publisher implements Pipeline {
 }
 
 /** Not for control topics or invalid ones. */
-export function mayPublish(
+function mayPublish(
   rules: ClientRules,
   { topic, payload }: Pick<PublishRequest, "topic" | "payload">,
   route: Route,

@@ -4,7 +4,7 @@ import { LARGEST_BYTES } from "./budget.ts";
  * Telegraf's batch, and the most that it takes without acknowledging. With more it would stop reading
  * its socket while its database is down, and miss the PINGRESP.
  */
-export const BATCH_MESSAGES = 1_000;
+const BATCH_MESSAGES = 1_000;
 
 /** A client that is silent for less than this is not held up much by its window. */
 const LEAST_SILENCE_MS = 500;

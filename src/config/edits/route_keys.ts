@@ -28,7 +28,7 @@ export interface TableKeys {
 }
 
 /** The keys of one route. Further ones are only passed on. */
-export interface OwnRouteKeys {
+interface OwnRouteKeys {
   readonly filter: string;
   readonly payload?: string;
   readonly each?: string;

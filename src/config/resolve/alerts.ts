@@ -25,7 +25,7 @@ export interface AlertsConfiguration extends Fields<"alerts"> {
   readonly isImplied?: boolean;
 }
 
-export type AlertCondition =
+type AlertCondition =
   | { readonly kind: "range"; readonly above?: number; readonly below?: number }
   | { readonly kind: "equals" | "not_equals"; readonly text: string }
   | { readonly kind: "silence"; readonly ms: number };

@@ -254,7 +254,7 @@ function versionFault(version: string): string | undefined {
 }
 
 /** The name appears in log lines, and in brackets in error messages. */
-export function nameFault(name: string): string | undefined {
+function nameFault(name: string): string | undefined {
   if (name.length > 128) return "is longer than 128 characters; write a shorter name";
   // deno-lint-ignore no-control-regex
   if (/[\x00-\x1f\x7f-\x9f[\]]/.test(name)) {

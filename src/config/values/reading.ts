@@ -29,7 +29,7 @@ export function readFlag({ text, quoted }: Written, { why }: Key): ParsedValue {
   return fault(says, why, "write true or false");
 }
 
-export const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
+const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
 
 export function readNumber({ text }: Written): ParsedValue {
   if (NUMBER.test(text) && Number.isFinite(Number(text))) return { value: Number(text) };

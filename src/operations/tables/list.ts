@@ -7,7 +7,7 @@ import { routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
 
-export function ingestRoutesOf(settings: Settings) {
+function ingestRoutesOf(settings: Settings) {
   return routesIn(settings).map((route) => (
     {
       filter: route.text("filter")!,

@@ -152,7 +152,7 @@ export function readCsvFormat(parameters: URLSearchParams): CsvFormat | undefine
 }
 
 /** @param others the names of the parameters that are not conditions */
-export function readChoice(
+function readChoice(
   table: IngestTable,
   parameters: URLSearchParams,
   others: readonly string[],

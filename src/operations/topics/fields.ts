@@ -107,7 +107,7 @@ export function csvColumnsIn(payload: Uint8Array): string[] {
 }
 
 /** Returns the fields that are short texts or booleans. */
-export function statesIn(payload: Uint8Array): Map<string, string> {
+function statesIn(payload: Uint8Array): Map<string, string> {
   return fieldsIn(payload, (value) => {
     const isState = (isStateValue(value) || hasNul(value)) && String(value).length <= LONGEST_STATE;
     return isState ? String(value) : undefined;

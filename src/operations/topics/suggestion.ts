@@ -20,7 +20,7 @@ export const WAIT_SECONDS = 30;
 export const DAY_MS = 86_400_000;
 
 /** The column for the topic level that names the device. */
-export const DEVICE = "device";
+const DEVICE = "device";
 
 /** The bytes of a row and its index entries in SQLite, besides its payload and topic. */
 export const ROW_BYTES = 90;

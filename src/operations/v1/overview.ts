@@ -110,7 +110,7 @@ function sessionsBody(totals: SessionTotals) {
 }
 
 /** All of these count from the start of the broker. */
-export function totalsBody(counters: CountersCopy) {
+function totalsBody(counters: CountersCopy) {
   return {
     connections: counters.connections,
     publishes_received: counters.publishesReceived,

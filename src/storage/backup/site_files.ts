@@ -11,7 +11,7 @@ import { count, fields, listOf, type Shaped, text, where } from "../notes/shapes
 import { PARTIAL } from "../opening/unfinished.ts";
 import { FILES } from "./names.ts";
 
-export const MANIFEST = "manifest.json";
+const MANIFEST = "manifest.json";
 
 const FORMAT = 1;
 

@@ -68,7 +68,7 @@ export interface ChannelData extends AsyncDisposable {
   value(channel: string, topic: string): Promise<StoredRecord | undefined>;
 }
 
-export type PositionField = "reader" | "offset" | "acknowledgedRanges";
+type PositionField = "reader" | "offset" | "acknowledgedRanges";
 
 /** A running broker has deleted records of a log before they were read. */
 export class OvertakenByRetention extends Error {

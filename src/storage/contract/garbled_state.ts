@@ -1,5 +1,5 @@
 /** Counts the garbled notes or positions that the broker has got over, so that a problem can tell. */
-export class GarbledState {
+class GarbledState {
   /** Also rises when a note that stays in storage is read again. */
   finds = 0;
   /** What has followed, each said once. There are only as many effects as kinds of notes. */

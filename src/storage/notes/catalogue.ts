@@ -10,7 +10,7 @@ export const NOTE_KINDS = [ofBridges, ofBroker, ofTables].flatMap((file) => Obje
 
 const BY_STORE = Map.groupBy(NOTE_KINDS, ({ store }) => store);
 
-export const NOTE_STORES: readonly string[] = [...BY_STORE.keys()];
+const NOTE_STORES: readonly string[] = [...BY_STORE.keys()];
 
 export const SELECT_NOTES = "SELECT channel, topic, payload FROM latest_values " +
   `WHERE channel IN (${NOTE_STORES.map((store) => `'${store}'`).join(", ")})`;

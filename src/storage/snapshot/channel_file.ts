@@ -23,7 +23,7 @@ const WINDOW_BYTES = 256 * 1024;
 const BLOCK_RECORDS = 512;
 
 /** Consecutive records, which are read at once. */
-export interface SnapshotBlock {
+interface SnapshotBlock {
   readonly start: number;
   end: number;
   readonly first: Offset;

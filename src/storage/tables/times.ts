@@ -8,7 +8,7 @@ import { LATEST } from "../../platform/time/buckets.ts";
 import { offsetOfLocal } from "./zone_table.ts";
 
 /** The conversion from one time unit to Unix milliseconds: `number * times / divisor - origin`. */
-export interface Scale {
+interface Scale {
   readonly times: number;
   readonly divisor: number;
   readonly origin: number;

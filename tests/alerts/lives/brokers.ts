@@ -11,7 +11,7 @@ import { freePort } from "../../support/ports.ts";
 import { InProcessServer } from "../../support/server.ts";
 import { sleep } from "../../support/wait.ts";
 
-export type Configuration = BrokerOptions & { readonly more: string };
+type Configuration = BrokerOptions & { readonly more: string };
 
 export interface RunningBroker extends AsyncDisposable {
   readonly port: number;

@@ -6,7 +6,7 @@ import * as fc from "fast-check";
 import { seeded } from "../../support/random.ts";
 
 /** An outage is one of the gateway's uplink. */
-export const TROUBLES = [
+const TROUBLES = [
   "none",
   "outage",
   "restart",
@@ -52,7 +52,7 @@ export type Move =
   | "loses its PLC"
   | "finds its PLC";
 
-export interface Step {
+interface Step {
   readonly move: Move;
   /** True if the second of two siblings makes the move. */
   readonly bySibling: boolean;

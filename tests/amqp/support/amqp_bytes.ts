@@ -91,7 +91,7 @@ export interface StartOk {
   readonly properties?: Readonly<Record<string, Plain>>;
 }
 
-export const CAPABILITIES = {
+const CAPABILITIES = {
   capabilities: {
     authentication_failure_close: true,
     consumer_cancel_notify: true,

@@ -5,8 +5,8 @@ import { freePort } from "../../support/ports.ts";
 
 export type Claims = Record<string, unknown>;
 
-export const ISSUER = "https://login.example";
-export const AUDIENCE = "gateway";
+const ISSUER = "https://login.example";
+const AUDIENCE = "gateway";
 /** The keys of `broker.auth.jwt` that fit the tokens below. */
 export const ADDRESSED = `issuer: "${ISSUER}", audience: ${AUDIENCE}`;
 

@@ -16,7 +16,7 @@ import { cheapHash } from "../cheap_hash.ts";
 
 export const PASSWORD = "correct horse";
 
-export const ACL = `roles:
+const ACL = `roles:
   sensor: [{topic: "plant/#", allow: [write]}]
   panel: [{topic: "plant/#", allow: [read]}]
   worker: [{broker: amqp, allow: [connect]}, {amqp: "jobs", allow: [configure, read, write]}]

@@ -18,7 +18,7 @@ export interface Accepted {
   readonly kept: () => Promise<unknown>;
 }
 
-export type Outcome = "told" | "nothing promised" | "dropped and counted" | Accepted;
+type Outcome = "told" | "nothing promised" | "dropped and counted" | Accepted;
 
 /** Runs while there is room, and returns the step to take in full storage. */
 export type Steps = (site: FullSite) => Attempt | Promise<Attempt>;

@@ -51,7 +51,7 @@ function pointOf(directory: string): string {
 }
 
 /** From now on the process dies when it comes to the point. */
-export function arm({ directory }: { readonly directory: string }, point: KillPoint): void {
+function arm({ directory }: { readonly directory: string }, point: KillPoint): void {
   // A worker may look at any moment, and must not find the file empty.
   const path = pointOf(directory);
   Deno.writeTextFileSync(`${path}.new`, JSON.stringify(point));

@@ -15,7 +15,7 @@ export type Outlet =
   | "amqp"
   | "rows";
 
-export interface Message {
+interface Message {
   /** The topic, the payload and the publisher's properties, in a form that can be compared. */
   readonly content: string;
   /** The `saguin-id`, where an outlet shows it. */

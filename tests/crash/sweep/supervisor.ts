@@ -18,7 +18,7 @@ const VISITS_PER_START = 2;
 const REASONS = /damaged|malformed|not a SQLite database|schema version|not what ingest makes/;
 const STACK_TRACE = /(\n|\\n)\s+at /;
 
-export interface End {
+interface End {
   /** `serves` means that every marker has arrived. */
   readonly state: "serves" | "refuses" | "stuck";
   readonly why?: string;

@@ -4,7 +4,7 @@ import { openRelay } from "./relay.ts";
 import type { Message, Run } from "./run.ts";
 
 /** The steps that all runs of a scenario take together. */
-export interface SharedSteps {
+interface SharedSteps {
   restart(): Promise<void>;
   breakDisk(state: "full" | "read-only"): Promise<void>;
   repairDisk(): Promise<void>;

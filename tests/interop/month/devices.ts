@@ -13,7 +13,7 @@ const CLOCKS = {
   autumn: () => Date.now() - 3_600_000,
 };
 
-export interface Report {
+interface Report {
   readonly topic: string;
   readonly payload: object;
   /** Undefined for a late or repeated reading, which says nothing about the present. */

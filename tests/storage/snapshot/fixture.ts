@@ -21,7 +21,7 @@ import {
   text,
 } from "../conformance/subject.ts";
 
-export const REVISION = "0123456789abcdef01234567";
+const REVISION = "0123456789abcdef01234567";
 const MINUTE = 60_000_000_000n;
 /** 2026-01-01T00:00:00Z */
 export const START = 1_767_225_600_000_000_000n;

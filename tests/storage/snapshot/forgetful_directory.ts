@@ -1,7 +1,7 @@
 import type { NewFile, SnapshotDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 
 /** Thrown by every call from the moment the process "dies". */
-export class Death extends Error {}
+class Death extends Error {}
 
 interface Inode {
   written: Uint8Array;

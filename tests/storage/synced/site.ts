@@ -194,7 +194,7 @@ export interface Answer {
   prepare(site: CardSite): Promise<Exchange>;
 }
 
-export interface Exchange {
+interface Exchange {
   /** Resolves to true when the answer arrives, or to false if the broker refuses. */
   ask(): Promise<boolean>;
   /** Fails unless a later broker has what the answer promised. */

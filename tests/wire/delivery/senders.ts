@@ -28,7 +28,7 @@ export const SENDERS = {
   "a shared subscription": { root: "plain", shared: true },
 } satisfies Record<string, Sender>;
 
-export type Properties = PublishOptions["properties"];
+type Properties = PublishOptions["properties"];
 
 export interface Scene {
   /** Each is published at QoS 1, to a topic that ends with its name, in the order of the names. */

@@ -26,7 +26,7 @@ const FIRST_BYTES = 1_000;
 export const PERSISTENT_SESSION = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 /** The listeners of the broker that a load works on. */
-export interface Site {
+interface Site {
   readonly port: number;
   readonly amqpPort: number;
   readonly tlsPort: number;

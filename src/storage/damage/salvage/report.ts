@@ -27,7 +27,7 @@ export interface LossNeeds {
   readonly passed: number;
 }
 
-export interface TableLoss {
+interface TableLoss {
   readonly table: string;
   readonly rows: number;
   readonly atLeast: boolean;

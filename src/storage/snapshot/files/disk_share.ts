@@ -1,7 +1,7 @@
 import { Fifo } from "../../../platform/collections/fifo.ts";
 
 /** Half of the runtime's threads. */
-export const SHARED_THREADS = 16;
+const SHARED_THREADS = 16;
 
 let runningInAll = 0;
 

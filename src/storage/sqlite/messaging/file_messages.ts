@@ -60,7 +60,7 @@ interface MeasureDisk {
   readonly ask: "measureDisk";
 }
 
-export interface Close {
+interface Close {
   readonly ask: "close";
 }
 
@@ -117,7 +117,7 @@ export interface Copied {
 }
 
 /** The line can arrive at any time and is not the reply to a request. */
-export interface Said {
+interface Said {
   readonly said: string;
   readonly fields: Readonly<Record<string, string | number>>;
   readonly level?: "warn";

@@ -26,7 +26,7 @@ export function sql(path: string, statement: string) {
 }
 
 /** Lists everything below a folder. The times show even a file that was made and removed. */
-export function stateOf(path: string): string[] {
+function stateOf(path: string): string[] {
   const { isFile, isDirectory, mtime, mode, uid } = Deno.lstatSync(path);
   const sum = isFile && createHash("sha256").update(Deno.readFileSync(path)).digest("hex");
   const below = isDirectory ? [...Deno.readDirSync(path)].map(({ name }) => `${path}/${name}`) : [];

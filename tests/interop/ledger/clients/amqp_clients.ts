@@ -14,7 +14,7 @@ import {
   TurnedAway,
 } from "./client.ts";
 
-export interface AmqpOptions {
+interface AmqpOptions {
   readonly name: string;
   readonly port: number;
   readonly user?: string;

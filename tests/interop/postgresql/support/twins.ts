@@ -92,7 +92,7 @@ export async function fillTables(provider: Provider, seed: number): Promise<void
   }
 }
 
-export const ALL: IngestScan = {
+const ALL: IngestScan = {
   table: READINGS.name,
   time: "_received_at",
   among: new Map(),

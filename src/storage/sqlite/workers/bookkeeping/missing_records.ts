@@ -18,7 +18,7 @@ export const LOG_BYTES = `SELECT total(${SQLITE_SIZE}) FROM records WHERE channe
 export const FURTHEST_READER =
   "SELECT coalesce(max(offset), 0) AS offset FROM positions WHERE channel = ?1";
 
-export class RecordsMissing extends BrokenInvariant {
+class RecordsMissing extends BrokenInvariant {
   constructor(channel: string, readonly first: Offset, end: Offset) {
     super(`channel "${channel}" misses the records from offset ${first} to ${end - 1}`);
   }
