@@ -322,3 +322,39 @@ Deno.test("the page names all that Save lacks at once, and one restart with it i
   await browser.click("#save-history");
   await browser.until("main:not(:has(#keep-history)) .trail", "table ");
 });
+
+Deno.test("the guide's clicks keep the history of hall, and raise its alert", async () => {
+  await using hour = new FirstHour();
+  const { device, operator } = await hour.init();
+  await hour.start("-c saguin.yaml");
+  await using browser = Browser.start();
+  const url = `http://127.0.0.1:${hour.page}/`;
+  const hall = "zigbee2mqtt/hall";
+  const openHall = async () => {
+    await browser.open({ url, user: operator.userName, ...operator });
+    await browser.click(".device:has-text('hall')");
+    await browser.until("#device-plots-list", "temperature");
+  };
+
+  await hour.publish(device, hall, '{"temperature": 21.5, "humidity": 48}', true);
+  await openHall();
+  await browser.click("button:text-is('Keep history')");
+  await browser.until("#offered-tables dt", "^zigbee2mqtt$");
+  await browser.until("#history-offer", "for 30 days.*for 400 days");
+  await browser.click("dialog button:text-is('Save')");
+  await browser.until("#notice", "is kept from now on");
+
+  await openHall();
+  await browser.click("#device-plots-list a:text-is('temperature')");
+  await browser.click("button:text-is('Add an alert')");
+  await browser.fill("dialog [name=limit]", "25");
+  await browser.fill("dialog label:has-text('For this long, such') input", "");
+  await browser.fill("dialog label:has-text('Keep firing for this long') input", "");
+  await browser.click("dialog button:text-is('Save')");
+  await browser.until("dialog h2", "is saved");
+
+  using subscriber = await WireClient.connected(hour.port, { ...device, clientId: "phone" });
+  await subscribed(subscriber, "$SYS/alerts/#");
+  await hour.publish(device, hall, '{"temperature": 30, "humidity": 47}');
+  await taken(subscriber, `$SYS/alerts/temperature_above/${hall}`);
+});
