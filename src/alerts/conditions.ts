@@ -94,9 +94,11 @@ export function descriptionOf(rule: AlertRule, topic: string, by?: string): Valu
  * rule has no typo, and only waits for a device that reports seldom.
  */
 export function isForeseen(rule: AlertRule): boolean {
-  const isWatched = (topic: string) => rule.topic !== undefined && covers(rule.topic, topic);
+  if (rule.topic === undefined || rule.by !== undefined) return false;
+  const isWatched = (topic: string) => covers(rule.topic!, topic);
   const field = describedValue(rule)?.field;
-  const isStatus = rule.isSingleValue || rule.value?.name === "state";
+  const isStatus = rule.isSingleValue ||
+    rule.value?.name === "state" && rule.topic.endsWith("/availability");
   return !!rule.described?.some(({ topic, path }) =>
     field !== undefined && isWatched(topic) && isSameField(path.join("."), field)
   ) || isStatus && !!rule.named?.some(({ topics }) => topics.some(isWatched));

@@ -14,6 +14,8 @@ const LEVEL = new RegExp(`${NAME}(level|percent|percentage|pct|charge|soc)?$`, "
 const WORD = new RegExp(`${NAME}(state|status)$`, "i");
 const LOW = new RegExp(`${NAME}low$|low_?batt(ery)?$`, "i");
 const NONE = /externalPowerSource$|batteryLevelUnavailable$/;
+/** Matches the words for a level, and the empty one of a level that will be a word. */
+const GRADE = /^(|low|middle|medium|high|full)$/;
 const OK = new RegExp(`${NAME}ok$`, "i");
 
 /** @param name a field, with the levels of its topic if it is the only one */
@@ -64,10 +66,11 @@ export function lowBatteryOf(
   about: ValueDescription,
 ): UsualCondition | undefined {
   const isWord = typeof raw === "string" && isStateValue(raw);
-  if (WORD.test(name) || isWord && LEVEL.test(name)) {
+  const isGraded = isWord && GRADE.test(raw) && about.unit === undefined;
+  if (WORD.test(name) || isGraded && LEVEL.test(name)) {
     return isWord || raw === undefined ? { key: "equals", value: "low" } : undefined;
   }
-  if (isWord || NONE.test(name)) return undefined;
+  if (isWord && about.unit !== "%" || NONE.test(name)) return undefined;
   if (LOW.test(name) || OK.test(name)) {
     const isLow = LOW.test(name);
     return { key: "equals", value: raw === undefined || typeof raw === "boolean" ? isLow : +isLow };

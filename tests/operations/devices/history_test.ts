@@ -320,6 +320,8 @@ Deno.test("devices as they really come", async (test) => {
           pl_off: false,
         }),
         entity("binary_sensor", "python", "wet", { ...WET, pl_on: true, pl_off: false }),
+        sensor("cell", "level", "%", { dev_cla: "battery" }),
+        ["lab/cell", { level: "nan" }],
         sensor("deep", "t", "°C", { stat_t: "a/".repeat(300) + "b" }),
         sensor("brace", "t", "°C", { stat_t: "a/{b}" }),
         sensor("blank", "t", "°C", { avty_t: "lab/blank/up", pl_not_avail: "", exp_aft: 90_000.5 }),
@@ -329,12 +331,13 @@ Deno.test("devices as they really come", async (test) => {
       assert.deepEqual(await server.problems("rule_unmatched"), []);
       await server.publish(
         ["lab/stove", "heavy"],
+        ["lab/cell", { level: 3 }],
         ["lab/python", "True"],
         ["lab/plant", { water_leak: true }],
         ["zigbee2mqtt/tuya", { smoke_state: "alarm", battery_level: "low" }],
       );
       const titles = (await site.alerts()).map((text) => text.split(":")[0]);
-      assert.deepEqual(titles, ["Gas", "Leak", "Leak", "Low battery", "Smoke"]);
+      assert.deepEqual(titles, ["Gas", "Leak", "Leak", "Low battery", "Low battery", "Smoke"]);
     },
   );
 

@@ -1,7 +1,8 @@
 /** Finds the announced values of a line among the last values of its topics. */
-import { BARE_FIELD, type ValueDescription } from "../../../topics/descriptions.ts";
+import type { ValueDescription } from "../../../topics/descriptions.ts";
 import { isFavourite, soundsLikeState } from "../../topics/measurements.ts";
 import { isStateValue } from "../../topics/values.ts";
+import { sharedDepth } from "../levels.ts";
 import { fieldName, Rank } from "../ranking.ts";
 import { isHazard } from "../signs.ts";
 import type { DeviceSource, LastValue } from "../source.ts";
@@ -71,11 +72,14 @@ export class AnnouncedLine {
       describesValue(own) || isHazard(fieldName(source.topic, last.field), last);
     const isShown = (each: FoundValue) =>
       !used.has(each) && (!this.#isLeftOut(each) || matters(each) && this.#isOwn(each));
-    // A renamed device has left its old values on a topic that is no longer announced.
+    // A renamed Zigbee device has left its old values on a topic that is no longer announced.
     const newest = new Map(labelled.map(({ last }) => [last.field, last.atMs]));
     const isOld = ({ source, last, own }: FoundValue) =>
-      describesValue(own) && last.field !== BARE_FIELD && last.atMs <= newest.get(last.field)! &&
-      this.index.filterOf(source.topic) === undefined;
+      describesValue(own) && last.atMs <= newest.get(last.field)! &&
+      this.index.filterOf(source.topic) === undefined &&
+      this.devices.some(({ isZigbee, topics }) =>
+        isZigbee && sharedDepth([topics[0], source.topic]) > 0
+      );
     return [...labelled, ...found.filter((each) => isShown(each) && !isOld(each))];
   }
 

@@ -28,7 +28,7 @@ const WORDS: readonly (readonly [on: string, off: string, classes: readonly stri
 ];
 
 /** These are meant to get wet. */
-const OUTDOORS = /^(?!.*(leak|flood)).*\b(rain|soil|leaf)/i;
+const OUTDOORS = /^(?!.*(leak|flood)).*\b(rain|soil|leaf|plant moisture)\b/i;
 
 /** A longer table of words is cut. */
 const MOST_LABELS = 64;
@@ -50,7 +50,8 @@ export function hazardOf(value: AnnouncedValue): HazardClass | undefined {
   if (!binary || isSwitch) return undefined;
   const named = value.class === undefined ? hazardNamed(fieldName(topic, field)) : undefined;
   const own = HAZARDS.find((each) => each === value.class || each === named && each !== "gas");
-  const isOutdoors = own === "moisture" && OUTDOORS.test(`${name} ${field}`.replaceAll("_", " "));
+  const isOutdoors = own === "moisture" &&
+    [name, topic, field].some((text) => OUTDOORS.test(text.replaceAll("_", " ")));
   return isOutdoors ? undefined : own;
 }
 

@@ -120,7 +120,10 @@ function switchesOf(config: AnnouncedKeys, tele: string, stat: string): Announce
       ...placed(`${tele}SENSOR`, { form: "raw", path: [name] }),
       name,
       binary: { on, off },
-      echoes: [{ topic: `${stat}RESULT`, field: `${name}.Action` }],
+      // Its name does not say whether it rests at on or off.
+      isSwitch: true,
+      // The other modes send actions such as `TOGGLE`.
+      echoes: mode === 1 || mode === 2 ? [{ topic: `${stat}RESULT`, field: `${name}.Action` }] : [],
     };
   });
 }

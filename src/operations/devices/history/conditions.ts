@@ -7,6 +7,7 @@ import { keyOf } from "../announced/line_values.ts";
 import {
   binaryOf,
   hazardOf,
+  isNumeric,
   isOfBattery,
   isOneValue,
   isSameWord,
@@ -116,7 +117,16 @@ export function announcedAlarm(
   if (formula.form !== "raw" && formula.form !== "number" || value.isSwitch) return undefined;
   const name = isOfBattery(value) ? "battery" : keyOf(value);
   // Zigbee2MQTT's list tells a word from a number before either has come.
-  const alarm = guessedAlarm(name, raw ?? (isNumber === false && !binary ? "" : undefined), about);
+  const sample = binary || isNumber === undefined
+    ? undefined
+    : !isNumber
+    ? ""
+    : isOfBattery(value)
+    ? 100
+    : undefined;
+  // A number that has failed, such as `nan`, says nothing of the next one.
+  const isFailed = isNumeric(value) && isStateValue(raw ?? 0);
+  const alarm = guessedAlarm(name, isFailed ? sample : raw ?? sample, about);
   return binary && alarm?.kind !== "battery" ? undefined : alarm;
 }
 

@@ -13,6 +13,7 @@ export const REASONS = {
   condition: "No rule can express what their announcement tests. Add an alert at the value's plot.",
   storage: "They store energy, so a low charge is usual.",
   voltage: "They give no percentage, so choose a limit at the battery's plot.",
+  outdoors: "By their names they are meant to get wet. If not, add an alert at the value's plot.",
   sleeps: "They sleep, so it is usual that they are offline.",
   zigbee: "Zigbee2MQTT does not say when they die. Set availability.enabled to true in its " +
     "configuration.yaml, and press Keep history again.",

@@ -162,6 +162,9 @@ export class LineWishes {
     if (this.#add(wanted) !== wanted) this.leftOut.push({ reason: REASONS.shared, name });
     else if (formula.form === "unknown") this.leftOut.push({ reason: REASONS.template, name });
     if (alarm) this.#watch(alarm.kind, wanted, alarm.conditions);
+    else if (value.binary && value.class === "moisture") {
+      this.unwatched.push({ kind: "moisture", reason: REASONS.outdoors });
+    }
   }
 
   /** Returns undefined unless an ordinary route stores the value, and the topic is one device's. */
@@ -254,7 +257,9 @@ export class LineWishes {
       const { topic, traits } = source;
       const last = statusIn(source.values());
       const path = last && this.#guessedPath({ source, last });
-      if (!path || last.value === null) continue;
+      // An `offline` that the device has outlived is no Will of today.
+      const isStale = traits.form === "offline" && this.line.dead !== "offline";
+      if (!path || last.value === null || isStale) continue;
       // A Shelly with a battery goes offline after each report.
       if (topic.endsWith("/online") && battery.percent !== null) return REASONS.sleeps;
       const condition = deathOf(topic, last.value, traits.form === "online");
