@@ -6,7 +6,11 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /** More files would leave one batch running alone at the end. */
-const FILES_IN_A_BATCH = 8;
+const FILES_IN_A_BATCH = 24;
+/** A file of `long_tests.txt` takes the room of this many others. */
+const WEIGHT_OF_A_LONG_FILE = 3;
+const LONG_FILES = Deno.readTextFileSync(new URL("../long_tests.txt", import.meta.url))
+  .match(/^[%t].*/gm)!.map((pattern) => new RegExp(`^${pattern.replace("%", ".*")}$`));
 const BROKERS_IN_THE_PROCESS = ["tests/support/house.ts", "tests/broker/rig.ts"];
 const EXECUTABLE = "tests/support/broker_process.ts";
 /** A file that uses or changes the state of the whole process needs a process of its own. */
@@ -32,6 +36,11 @@ function mayShareAProcess(path: string): boolean {
   return BROKERS_IN_THE_PROCESS.some((broker) => loaded.has(broker)) || !loaded.has(EXECUTABLE);
 }
 
+function weightOf(batch: readonly string[]): number {
+  const long = batch.filter((path) => LONG_FILES.some((pattern) => pattern.test(path)));
+  return batch.length + long.length * (WEIGHT_OF_A_LONG_FILE - 1);
+}
+
 /** Returns the files of each process, in the given order. Only files of one folder share a process. */
 export function inBatches(paths: readonly string[]): string[][] {
   const batches: string[][] = [];
@@ -43,7 +52,7 @@ export function inBatches(paths: readonly string[]): string[][] {
     }
     const folder = path.split("/", 2).join("/");
     let batch = openByFolder.get(folder);
-    if (batch === undefined || batch.length === FILES_IN_A_BATCH) {
+    if (batch === undefined || weightOf(batch) >= FILES_IN_A_BATCH) {
       batch = [];
       openByFolder.set(folder, batch);
       batches.push(batch);
