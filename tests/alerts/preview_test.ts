@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { cheapHash } from "../auth/cheap_hash.ts";
+import { rounds } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
 import { HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -98,7 +99,7 @@ Deno.test("K23 a preview shows the devices and the alerts that the saved rule th
       firing += meeting;
       well += total - meeting;
     }),
-    { seed: seeded("previews").below(2 ** 31), numRuns: 40, endOnFailure: true },
+    { seed: seeded("previews").below(2 ** 31), numRuns: rounds(20, 40), endOnFailure: true },
   );
   assert.ok(firing > 10 && well > 10, `${firing} fire, and ${well} are well`);
 });
@@ -134,7 +135,11 @@ Deno.test("K23 so it does for retained messages that came before the route", asy
       firing += meeting;
       well += total - meeting;
     }),
-    { seed: seeded("retained previews").below(2 ** 31), numRuns: 20, endOnFailure: true },
+    {
+      seed: seeded("retained previews").below(2 ** 31),
+      numRuns: rounds(12, 20),
+      endOnFailure: true,
+    },
   );
   assert.ok(firing > 3 && well > 3, `${firing} fire, and ${well} are well`);
 });

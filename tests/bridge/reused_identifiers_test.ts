@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { CAMPAIGN } from "../support/campaign.ts";
+import { rounds } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
 import { InProcessServer } from "../support/server.ts";
 import { ANSWER_MS, until } from "../support/wait.ts";
@@ -129,7 +129,7 @@ for (const [version, receiveMaximum] of [["3.1.1", 2], ["5", 64]] as const) {
       fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 20 }), (all) => ledger.play(all)),
       {
         seed: seeded(`reused identifiers ${version}`).seed,
-        numRuns: 15 * CAMPAIGN,
+        numRuns: rounds(8, 15),
         examples: EXAMPLES.map((steps): [Step[]] => [steps]),
       },
     );

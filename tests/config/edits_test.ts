@@ -7,6 +7,7 @@ import { loadConfiguration } from "../../src/config/load.ts";
 import { writeOut } from "../../src/config/output.ts";
 import { providersInUse } from "../../src/config/providers_in_use.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
+import { rounds } from "../support/campaign.ts";
 
 const MAIN = "broker:\n  operations: {edits_file: edits.yaml}\n";
 const ROUTE = "ingest: {routes: ['#:all']}\n";
@@ -161,7 +162,7 @@ Deno.test("a save keeps every comment once, wherever it stands and however lines
         assert.equal(load(saved).findings, undefined);
       },
     ),
-    { seed: 104, numRuns: 50 },
+    { seed: 104, numRuns: rounds(15, 50) },
   );
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { acl, cheapHash, PLANT } from "../auth/support.ts";
-import { CAMPAIGN } from "../support/campaign.ts";
+import { rounds } from "../support/campaign.ts";
 import { Certified } from "../support/certificates.ts";
 import { seeded } from "../support/random.ts";
 import { dynsecFiles, DynsecModel, FILTERS, NAMES, SECRET, TOPICS } from "./dynsec_model.ts";
@@ -76,7 +76,7 @@ for (const newer of [false, true]) {
       }
     });
     const seed = seeded(`dynsec ${version}`).below(2 ** 31);
-    await fc.assert(property, { seed, numRuns: 40 * CAMPAIGN });
+    await fc.assert(property, { seed, numRuns: rounds(20, 40) });
     assert.ok(granted > 2_000 && exact > 500, `${granted} granted, ${exact} compared exactly`);
   });
 }

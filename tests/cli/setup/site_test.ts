@@ -10,6 +10,7 @@ import { SiteFiles } from "../../../src/cli/setup/site_files.ts";
 import { choicesOf, phoneBridge, siteText } from "../../../src/cli/setup/site_template.ts";
 import { isPackageFile } from "../../../src/cli/setup/inspect.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../../src/config/walk.ts";
+import { rounds } from "../../support/campaign.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const FILE = "/etc/saguin/saguin.yaml";
@@ -56,7 +57,7 @@ Deno.test("folders and URLs stay text, and a later flag changes only its own lin
       };
       assert.equal(changedSite(edited(siteText(first)), later), edited(siteText(both)));
     }),
-    { seed: 1, numRuns: 25 },
+    { seed: 1, numRuns: rounds(10, 25) },
   );
 });
 
