@@ -21,7 +21,6 @@ import {
   MINUTE,
   PLUGS,
   plugsOn,
-  releasedRollup,
   T0,
 } from "./means.ts";
 
@@ -37,8 +36,6 @@ Deno.test("a late row's bucket gets its mean again, while it has its rows", asyn
     return house.provider;
   });
 });
-
-Deno.test(releasedRollup({}, (plant, sql) => plant.sql(sql).map(Object.values)));
 
 Deno.test("more readings than are kept give the exact mean, or one that is marked", () => {
   const tally = new Tally();

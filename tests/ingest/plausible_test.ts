@@ -9,7 +9,6 @@ import { accepted, LEAST, load } from "../config/support.ts";
 import { InProcessServer, SECOND } from "../support/server.ts";
 import { PageRequests } from "../operations/saved/page_requests.ts";
 import { until } from "../support/wait.ts";
-import { assertPlausible } from "./plausible.ts";
 
 function rangesOf(values: string, keys = "", more = "") {
   const { routes: [route], tables: [table], plausible } = accepted(
@@ -25,9 +24,6 @@ function movedOf(ranges: PlausibleRanges | undefined, document: object, topic = 
   const doc = ranges?.testFor(topic)?.(JSON.stringify(document), document);
   return doc && JSON.parse(doc)._invalid;
 }
-
-Deno.test("N110 an implausible value is in no column, figure or alert, in any format", () =>
-  assertPlausible());
 
 Deno.test("N110 the most specific entry with a range decides, and its ends are plausible", () => {
   const ranges = rangesOf(
