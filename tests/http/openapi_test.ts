@@ -160,7 +160,7 @@ Deno.test("the OpenAPI files", async (test) => {
         (requestBody.content["application/json"].schema.required ?? []);
       const body = keys && Object.fromEntries(keys.map((key) => [key, valueOf(key)]));
       const target = `${template.replace(/\{(\w+)\}/g, (_, key) => valueOf(key))}?${query}`;
-      const user = template.startsWith("/api/") ? "plain" : "scoped";
+      const user = /^\/api\/|\/devices\/history$/.test(template) ? "plain" : "scoped";
       await forOperators.check(name, await send(operations, user, method, target, body));
     }
     const unread = forOperators.operations.filter((name) =>
