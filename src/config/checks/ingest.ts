@@ -72,23 +72,24 @@ function checkStorage(ingest: Block, providers: readonly Block[], findings: Find
   findings.add(setting.place, setting.path, says, setting.text);
 }
 
+function spellingFault(filter: string): string | undefined {
+  const fault = filterFault(filter);
+  if (fault !== undefined) {
+    return `is no topic filter: ${fault}; write whole levels, + for one, # for the rest`;
+  }
+  return /[{}]/.test(filter) ? "holds braces; write one route for each spelling" : undefined;
+}
+
 /** Returns true if a route may have this filter. */
 export function isRouteFilter(text: string, settings: Settings): boolean {
-  return filterFault(text) === undefined && !/[{}]/.test(text) &&
-    whyNeverMatches(text, settings) === undefined;
+  return (spellingFault(text) ?? whyNeverMatches(text, settings)) === undefined;
 }
 
 function checkFilter({ text, place, path }: Setting, settings: Settings, findings: Findings): void {
-  const fault = filterFault(text);
-  if (fault !== undefined) {
-    const says = `is no topic filter: ${fault}; write whole levels, + for one, # for the rest`;
-    findings.add(place, path, says, text);
-  } else if (/[{}]/.test(text)) {
-    findings.add(place, path, "holds braces; write one route for each spelling", text);
-  } else {
-    const why = whyNeverMatches(text, settings);
-    if (why !== undefined) findings.addHarmless(place, path, `can never match: ${why}`, text);
-  }
+  const fault = spellingFault(text);
+  if (fault !== undefined) return void findings.add(place, path, fault, text);
+  const why = whyNeverMatches(text, settings);
+  if (why !== undefined) findings.addHarmless(place, path, `can never match: ${why}`, text);
 }
 
 /** @param formats those with which `key` may be written */

@@ -44,7 +44,7 @@ import type { MessageRoute } from "./route.ts";
 import { storedPlaces } from "./stored_places.ts";
 import type { WantedField } from "./suggested_columns.ts";
 import { SuggestionRequest } from "./suggestion_request.ts";
-import { suitingTables } from "./suiting_tables.ts";
+import { omitsAmqp, suitingTables } from "./suiting_tables.ts";
 import { newestRow, rowsWithField, type TableMessage } from "./table_messages.ts";
 import { LONGEST_STATE, numberOf, type PayloadValue } from "./values.ts";
 import type { OperationsCore } from "../core.ts";
@@ -204,8 +204,7 @@ export class TopicRequest {
     if (!seen.topics.get(this.#topic)?.hasAmqpSender || this.#channel?.kind === "queue") {
       return false;
     }
-    // The first save adds the section, with the defaults of the file.
-    return !(settings.blocks.get("ingest")?.flag("include_amqp") ?? settings.text("defaults"));
+    return omitsAmqp(settings);
   }
 
   async #message(): Promise<HttpResponse> {

@@ -13,6 +13,7 @@ import type { FieldPath } from "../../../topics/descriptions.ts";
 import { matches } from "../../../topics/filter.ts";
 import type { TopicsRoute } from "../../topics/route.ts";
 import * as usual from "../../topics/suggestion.ts";
+import { omitsAmqp } from "../../topics/suiting_tables.ts";
 import { fieldOf } from "../announced/announcement.ts";
 import type { DeviceIndex } from "../announced/device_index.ts";
 import { placeKey } from "../announced/joining.ts";
@@ -32,12 +33,15 @@ const UNHEARD = { perDay: 288, bytes: 200 };
 /** A status changes seldom, however new its topic is. */
 const MOST_STATUSES_A_DAY = 24;
 
-export function wishContext(settings: Settings, tree: TopicsRoute): WishContext {
-  // The first save adds the section, with the defaults of the file.
-  const includes = settings.blocks.get("ingest")?.flag("include_amqp") ?? settings.text("defaults");
+function wishContext(settings: Settings, tree: TopicsRoute): WishContext {
   const seen = (topic: string) => tree.last(topic);
   const takesRoute = (topic: string) => isRouteFilter(topic, settings);
-  return { descriptions: descriptionsOf(settings), seen, takesRoute, omitsAmqp: !includes };
+  return {
+    descriptions: descriptionsOf(settings),
+    seen,
+    takesRoute,
+    omitsAmqp: omitsAmqp(settings),
+  };
 }
 
 /** Returns a function that says whether a line is saved, or null if it has nothing to save. */

@@ -62,7 +62,7 @@ export interface WantedAlert {
 }
 
 /** A solar inverter that reports only by day is silent for less. */
-const SHORTEST_SILENCE_MS = 25 * 3_600_000;
+const SHORTEST_ALERTED_SILENCE_MS = 25 * 3_600_000;
 
 export interface WishContext {
   readonly descriptions: Descriptions;
@@ -269,7 +269,7 @@ export class LineWishes {
       const value = this.#places.get(JSON.stringify([topic, formula.path]));
       const condition = {
         key: "silent_for",
-        value: Math.max(expireMs!, SHORTEST_SILENCE_MS),
+        value: Math.max(expireMs!, SHORTEST_ALERTED_SILENCE_MS),
       } as const;
       if (value) return void this.alerts.push({ kind: "dead", value, condition });
     }
