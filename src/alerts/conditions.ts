@@ -89,19 +89,33 @@ export function descriptionOf(rule: AlertRule, topic: string, by?: string): Valu
   return sharedBy(value?.all.within(topic, value.field, by === undefined ? undefined : [by]) ?? []);
 }
 
+const isOnStatus = ({ isSingleValue, value, topic }: AlertRule) =>
+  isSingleValue || value?.name === "state" && !!topic?.endsWith("/availability");
+
 /**
  * Returns true if `values` or `devices` has an entry for the very topic and value of a rule. Then the
- * rule has no typo, and only waits for a device that reports seldom.
+ * rule probably has no typo, and only waits for a device that reports seldom.
  */
 export function isForeseen(rule: AlertRule): boolean {
   if (rule.topic === undefined || rule.by !== undefined) return false;
   const isWatched = (topic: string) => covers(rule.topic!, topic);
   const field = describedValue(rule)?.field;
-  const isStatus = rule.isSingleValue ||
-    rule.value?.name === "state" && rule.topic.endsWith("/availability");
   return !!rule.described?.some(({ topic, path }) =>
     field !== undefined && isWatched(topic) && isSameField(path.join("."), field)
-  ) || isStatus && !!rule.named?.some(({ topics }) => topics.some(isWatched));
+  ) || isOnStatus(rule) && !!rule.named?.some(({ topics }) => topics.some(isWatched));
+}
+
+/**
+ * Returns true for a rule on a state that shares its topic with other described values. A leak
+ * sensor may report its battery for years, and say nothing of water until it first gets wet.
+ */
+export function mayWaitForEver(rule: AlertRule): boolean {
+  const { topic: own = "#", condition, described = [] } = rule;
+  const field = describedValue(rule)?.field;
+  if (field === undefined || !("text" in condition) || isOnStatus(rule)) return false;
+  return described.some(({ topic, path }) =>
+    (covers(own, topic) || covers(topic, own)) && !isSameField(path.join("."), field)
+  );
 }
 
 /** Returns true if the rule's value has a plausible range for some device of the topic. */

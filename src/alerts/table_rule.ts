@@ -1,7 +1,16 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { memory } from "../platform/memory/account.ts";
 import { isAlert } from "../topics/filter.ts";
-import { descriptionOf, meets, type ReadingValue, sentenceOf, subjectsOf } from "./conditions.ts";
+import {
+  descriptionOf,
+  isForeseen,
+  mayWaitForEver,
+  meets,
+  type ReadingValue,
+  sentenceOf,
+  signatureOf,
+  subjectsOf,
+} from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { endExpected, expectListed } from "./listed_devices.ts";
 import { namedDeviceText } from "./messages.ts";
@@ -31,6 +40,7 @@ import { advanceSender, isBeforeBirth, isSuperseded, outranks, yieldingTo } from
 import type { LastReadings } from "./stored_rows.ts";
 import { RuleWatch } from "./watch.ts";
 import type { WatchDependencies, WatchTerms } from "./watch_terms.ts";
+import { watchedTopic } from "./watched_topic.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
 export const MOST_DEVICES = 200_000;
@@ -46,6 +56,12 @@ const HISTORY_PAUSE_MS = 5_000;
  * this share of `silent_for` after a resend. A live device soon sends another.
  */
 const REPEATS_WITHIN_SHARE = 0.25;
+
+/**
+ * A foreseen value is missed after a week of rows without it, since a battery may be reported only
+ * every few days. Rows count once a day, so that a device that seldom speaks gets more time.
+ */
+const MISSED_AFTER = { rows: 8, apartMs: 86_400_000 };
 
 export const ALERTS_HOLDER = "alerts";
 
@@ -64,6 +80,8 @@ export class TableRule {
   awaitedTopic: string | undefined;
   /** The running time at which it last had no room for a device. */
   crowdedAt = -Infinity;
+  /** Counts the rows of this run that lacked the value, and has the running time of the last one. */
+  #lacking = { rows: 0, at: -Infinity };
   /** The devices whose older readings count unless a current one comes soon. */
   readonly #awaiting = new Set<WatchedDevice>();
   /** The devices whose history contradicts their birth, and when the birth's value holds again. */
@@ -74,12 +92,20 @@ export class TableRule {
   }
 
   configure(rule: AlertRule): void {
+    if (signatureOf(rule) !== signatureOf(this.rule)) this.#lacking = { rows: 0, at: -Infinity };
     this.rule = rule;
     this.watch.configure(termsOf(rule));
   }
 
   get isSilence(): boolean {
     return this.rule.condition.kind === "silence";
+  }
+
+  /** True if the rule has never had a reading, and its topic, value or `by` is probably wrong. */
+  get seemsWrong(): boolean {
+    if (!this.hasRows || this.matched || this.judging || this.awaitedTopic) return false;
+    const isMissed = this.#lacking.rows >= MISSED_AFTER.rows && !mayWaitForEver(this.rule);
+    return isMissed || !isForeseen(this.rule);
   }
 
   /** False if the notes have all that the rule needs after a start. */
@@ -97,7 +123,7 @@ export class TableRule {
       this.awaitedTopic = row.saysNoValue(rule) ? row.topic : undefined;
     }
     const reading = row.readingFor(rule) ?? this.#firstImplausible(row);
-    if (reading === undefined) return;
+    if (reading === undefined) return this.#countLacking(row);
     const known = watch.find(reading);
     const isWill = reading.role === "will" || isLateWill;
     if (this.isSilence && isWill) return this.#takeWill(known, reading);
@@ -121,6 +147,15 @@ export class TableRule {
     // A start may not find a rare value among the rows, and does not look for the last birth.
     const isNew = isFirst && rule.value || device.birthId !== birthId;
     if (isNew && device.heard) watch.note(device, undefined, "open");
+  }
+
+  #countLacking(row: WatchedRow): void {
+    if (this.matched) return;
+    const { rule } = this;
+    const at = this.deps.time.running();
+    if (at - this.#lacking.at < MISSED_AFTER.apartMs) return;
+    if (watchedTopic(rule, row.topic) === undefined || row.saysNoValue(rule)) return;
+    this.#lacking = { rows: this.#lacking.rows + 1, at };
   }
 
   /** A device whose values are implausible from the start would otherwise never become silent. */

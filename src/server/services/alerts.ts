@@ -1,6 +1,5 @@
 /** Connects alerts to a running broker: its tables, its own problems, its metric and the page. */
 import { Alerts } from "../../alerts/alerts.ts";
-import { isForeseen } from "../../alerts/conditions.ts";
 import type { Broker } from "../../broker/broker.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
@@ -128,9 +127,9 @@ export class AlertService {
   /** The texts name no device, because an operator may lack the right to read its table. */
   *#ofRules(): Iterable<Problem> {
     const { tables, time } = this.alerts;
-    for (const { rule, watch, hasRows, matched, judging, awaitedTopic } of tables.all) {
+    for (const { rule, watch, seemsWrong } of tables.all) {
       const { name } = rule;
-      if (hasRows && !matched && !judging && !awaitedTopic && !isForeseen(rule)) {
+      if (seemsWrong) {
         const text =
           `Alert rule ${name} matches no row of its table: check its topic, value and by`;
         yield warning("rule_unmatched", name, text);

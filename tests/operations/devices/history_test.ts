@@ -280,6 +280,36 @@ Deno.test("odd devices", async (test) => {
   });
 });
 
+Deno.test("a rule on a wrong field is told after a week of rows, and one on a rare value is not", async () => {
+  await using server = await start();
+  const site = new Site(server);
+  await server.publish(
+    zigbeeList({ sink: [binary("water_leak"), BATTERY] }),
+    sensor("typo", "batery", "%", { dev_cla: "battery" }),
+    entity("binary_sensor", "pump", "wett", { dev_cla: "moisture" }),
+    sensor("button", "cell", "%", { dev_cla: "battery" }),
+  );
+  await site.keep();
+  const { rules } = await site.page.get("edits");
+  const unmatched = async () =>
+    (await server.problems("rule_unmatched"))
+      .map((text) => rules.find(({ name }) => text.includes(` ${name} `)).rule.topic).sort();
+  for (let day = 0; day <= 7; day++) {
+    assert.deepEqual(await unmatched(), []);
+    await server.publish(
+      ["lab/typo", { battery: 90 }],
+      ["lab/pump", { wet: "OFF" }],
+      // A leak sensor may say nothing of water until it first gets wet.
+      ["zigbee2mqtt/sink", { linkquality: 80, ...day === 6 && { battery: 90 } }],
+    );
+    if (day % 7 === 0) await server.publish(...Array(10).fill(["lab/button", { action: "on" }]));
+    server.time.passAtOnce(24 * 60 * MINUTE);
+  }
+  assert.deepEqual(await unmatched(), ["lab/pump", "lab/typo"]);
+  await server.publish(["lab/typo", { batery: 90 }]);
+  assert.deepEqual(await unmatched(), ["lab/pump"]);
+});
+
 Deno.test("a rule for all devices of a kind replaces that of the first, and rows are not doubled", async () => {
   await using server = await start();
   const site = new Site(server);
