@@ -280,6 +280,62 @@ Deno.test("odd devices", async (test) => {
   });
 });
 
+Deno.test("main values that are not read are named as left out", async (test) => {
+  const rule = rulesOf(test);
+  await using server = await start();
+  const site = new Site(server);
+  const leftOut = async (query = {}) =>
+    (await site.offer(query)).left_out.flatMap(({ devices }) => devices)
+      .map(({ name, values }) => `${name}: ${values.join(", ")}`).sort();
+  const SUM = { val_tpl: "{{ value_json.a + value_json.b }}" };
+
+  await rule("those whose template reads several fields or the clock", async () => {
+    await server.publish(
+      sensor("meter", "a", "W"),
+      sensor("meter", "sum", "W", SUM),
+      sensor("meter", "age", "s", { val_tpl: "{{ now() - value_json.at }}" }),
+      sensor("meter", "load", "%", { ...SUM, ent_cat: "diagnostic" }),
+      sensor("meter", "cell", "%", { ...SUM, ent_cat: "diagnostic", dev_cla: "battery" }),
+      entity("switch", "meter", "mode", { ...SUM, ent_cat: "config" }),
+      entity("button", "meter", "reset", SUM),
+    );
+    assert.deepEqual(await leftOut(), ["METER: age, cell, sum"]);
+  });
+
+  await rule("also of a device that has no other value, and so no line of its own", async () => {
+    await server.publish(
+      sensor("heard", "sum", "W", SUM),
+      ["lab/heard", { a: 1, b: 2 }],
+      sensor("unheard", "sum", "W", SUM),
+      sensor("nameless", "sum", "W", { ...SUM, dev: undefined }),
+    );
+    const lines = await linesByName(server);
+    assert.deepEqual(lines, { METER: "unknown", heard: "ok a=1 b=2" });
+    const all = ["METER: age, cell, sum", "UNHEARD: sum", "heard: sum", "lab/nameless: sum"];
+    assert.deepEqual(await leftOut(), all);
+    assert.deepEqual(await leftOut({ filter: "meter" }), all.slice(0, 1));
+  });
+
+  await rule("those beyond 500 are counted, in each convention", async () => {
+    const fields = (count: number) => Array.from({ length: count }, (_, i) => `v${i}`);
+    const component = (field: string) => ({ p: "sensor", val_tpl: `{{ value_json.${field} }}` });
+    await server.publish(
+      ...fields(501).map((field) => sensor("wide1", field, "W")),
+      retained("homeassistant/device/wide2/config", {
+        dev: { ids: "wide2", name: "WIDE2" },
+        stat_t: "lab/wide2",
+        cmps: Object.fromEntries(fields(502).map((field) => [field, component(field)])),
+      }),
+      ...tasmota("WIDE3", "0200000000A1", { ADC: { A: Array(503).fill(1) } }),
+      zigbeeList({ WIDE4: fields(504).map((field) => numeric(field)) }),
+    );
+    assert.deepEqual(
+      await leftOut({ filter: "wide" }),
+      [1, 2, 3, 4].map((n) => `WIDE${n}: about ${n} more`),
+    );
+  });
+});
+
 Deno.test("a rule on a wrong field is told after a week of rows, and one on a rare value is not", async () => {
   await using server = await start();
   const site = new Site(server);

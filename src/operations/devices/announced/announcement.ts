@@ -43,6 +43,12 @@ export interface Availability {
   readonly mode: "all" | "any" | "latest";
 }
 
+/** A main value whose template is not recognised, so that its field is not known. */
+export interface UnreadValue {
+  readonly topic: string;
+  readonly name: string;
+}
+
 export interface Announcement {
   /** Announcements that share a key are about one device. One without keys only labels its values. */
   readonly keys: readonly string[];
@@ -50,6 +56,9 @@ export interface Announcement {
   /** The key of its gateway. */
   readonly via?: string;
   readonly values: readonly AnnouncedValue[];
+  readonly unread?: readonly UnreadValue[];
+  /** Counts the entries beyond `MOST_VALUES`. They are not read, so some may be no values. */
+  readonly surplus?: number;
   /** A field stands for those below it too. */
   readonly settings?: readonly MessageField[];
   /** Further topics of the device, of which nothing else is said. */
@@ -88,6 +97,10 @@ export function objectIn(payload: Uint8Array): AnnouncedKeys | undefined {
 
 export const itemsOf = (list: unknown): unknown[] =>
   Array.isArray(list) ? list.slice(0, MOST_VALUES) : [];
+
+/** Counts the items that `itemsOf` leaves out. */
+export const surplusOf = (list: unknown): number =>
+  Array.isArray(list) ? Math.max(0, list.length - MOST_VALUES) : 0;
 
 /** Returns a text that `values` and `devices` accept, or undefined. */
 export function nameIn(text: unknown, longest = LONGEST.name): string | undefined {

@@ -24,10 +24,15 @@ export class DeviceIndex {
   /** For each level, whether it is `+`. */
   readonly #shapes = new Map<string, readonly boolean[]>();
 
-  constructor(readonly devices: readonly AnnouncedDevice[] = []) {}
+  /** @param unlisted the devices that have nothing but unread values */
+  constructor(
+    readonly devices: readonly AnnouncedDevice[] = [],
+    readonly unlisted: readonly AnnouncedDevice[] = [],
+  ) {}
 
-  static *of(devices: readonly AnnouncedDevice[]): Steps<DeviceIndex> {
-    const index = new DeviceIndex(devices);
+  static *of(all: readonly AnnouncedDevice[]): Steps<DeviceIndex> {
+    const devices = all.filter(({ topics }) => topics.length > 0);
+    const index = new DeviceIndex(devices, all.filter(({ topics }) => topics.length === 0));
     for (const device of devices) {
       for (const filter of device.topics.filter(isOwnFilter)) {
         index.#byFilter.getOrInsert(filter, []).push(device);

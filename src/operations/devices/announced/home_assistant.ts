@@ -1,6 +1,7 @@
 /** Reads a message of Home Assistant's MQTT discovery, about one entity or a whole device. */
 import { isObject } from "../../../platform/json_object.ts";
 import { BARE_FIELD } from "../../../topics/descriptions.ts";
+import { HAZARDS } from "../signs.ts";
 import {
   type AnnouncedKeys,
   type AnnouncedStatus,
@@ -10,12 +11,13 @@ import {
   inWords,
   itemsOf,
   macKey,
-  MOST_VALUES,
   nameIn,
   payloadValueIn,
   placed,
+  surplusOf,
   topicIn,
   unitIn,
+  type UnreadValue,
   zigbeeKey,
 } from "./announcement.ts";
 import type { Formula } from "./formula.ts";
@@ -186,7 +188,37 @@ class Entity {
     }
   }
 
-  #name({ class: own, field }: Omit<AnnouncedValue, "name">, device: string | undefined): string {
+  #valueTopic(): string | undefined {
+    switch (this.platform) {
+      case "sensor":
+      case "binary_sensor":
+      case "switch":
+      case "light":
+      case "fan":
+        return this.#topic(this.#get("state_topic"));
+      case "climate":
+      case "water_heater":
+        return this.#topic(this.#get("current_temperature_topic"));
+      case "cover":
+      case "lock":
+      case "valve":
+        return this.#topic(this.#get("state_topic")) ?? this.#topic(this.#get("position_topic"));
+    }
+  }
+
+  /** Call it for an entity without a value. If that has a topic for one, its template is the cause. */
+  #unread(isDiagnostic: boolean, device: string | undefined): UnreadValue[] | undefined {
+    const topic = this.#valueTopic();
+    const own = nameIn(this.#get("device_class"));
+    const isMain = !isDiagnostic || own === "battery" || HAZARDS.some((each) => each === own);
+    if (topic === undefined || !isMain) return undefined;
+    return [{ topic, name: this.#name({ class: own, field: BARE_FIELD }, device) }];
+  }
+
+  #name(
+    { class: own, field }: Pick<AnnouncedValue, "class" | "field">,
+    device: string | undefined,
+  ): string {
     const name = nameIn(this.own.name);
     // Older firmware repeats the device's name.
     const short = device && name?.startsWith(`${device} `) ? name.slice(device.length + 1) : name;
@@ -224,6 +256,12 @@ class Entity {
     const found = category === "config" ? undefined : this.#value();
     const value = found && { class: nameIn(this.#get("device_class")), ...found };
     const isOff = /^(false|no|off|0)$/i.test(`${payloadValueIn(this.#get("enabled_by_default"))}`);
+    const isDiagnostic = category === "diagnostic" || isOff;
+    const unread = value || category === "config"
+      ? undefined
+      : this.#unread(isDiagnostic, device.name);
+    // Without a device or a value, nothing says whose status and settings these are.
+    if (!value && device.keys.length === 0) return { ...device, values: [], unread };
     const settings = [
       !value && this.#at("state_topic", "value_template"),
       this.#at("mode_state_topic", "mode_state_template"),
@@ -233,13 +271,8 @@ class Entity {
     return {
       ...device,
       ...isZigbee && { keys: [...device.keys, zigbeeKey(value.topic)] },
-      values: value
-        ? [{
-          ...value,
-          name: this.#name(value, device.name),
-          isDiagnostic: category === "diagnostic" || isOff,
-        }]
-        : [],
+      values: value ? [{ ...value, name: this.#name(value, device.name), isDiagnostic }] : [],
+      unread,
       settings,
       availability: this.#availability(),
     };
@@ -279,9 +312,11 @@ export function* readDiscovery(
     return yield new Entity(platform, message, message, prefix).announce(device);
   }
   const components = read(message, "components");
-  for (const own of isObject(components) ? Object.values(components).slice(0, MOST_VALUES) : []) {
+  const all = isObject(components) ? Object.values(components) : [];
+  for (const own of itemsOf(all)) {
     // A component that has nothing but its platform is removed.
     if (!isObject(own) || Object.keys(own).length < 2) continue;
     yield new Entity(nameIn(read(own, "platform")) ?? "", own, message, prefix).announce(device);
   }
+  if (surplusOf(all) > 0) yield { ...device, values: [], surplus: surplusOf(all) };
 }

@@ -8,6 +8,8 @@ import {
   type MessageField,
   MOST_VALUES,
   nameIn,
+  surplusOf,
+  type UnreadValue,
   zigbeeKey,
 } from "./announcement.ts";
 
@@ -16,6 +18,9 @@ export interface AnnouncedDevice {
   /** Undefined for an entity that names no device, and for a gateway that only its status shows. */
   readonly name?: string;
   readonly values: readonly AnnouncedValue[];
+  readonly unread: readonly UnreadValue[];
+  /** Roughly counts what is announced beyond `MOST_VALUES`. */
+  readonly surplus: number;
   /** Has the `placeKey` of each setting. */
   readonly settings: ReadonlySet<string>;
   /** All of its topics, beginning with those of its values. A gateway's status is not among them. */
@@ -30,8 +35,11 @@ export interface AnnouncedDevice {
 export const placeKey = ({ topic, field }: MessageField) => `${topic}\0${field}`;
 
 /** Entities without a device are one if they have the same topic. */
-const keysOf = ({ keys, values }: Announcement) =>
-  keys.length > 0 ? keys : values.slice(0, 1).map(({ topic }) => `topic/${topic}`);
+function keysOf({ keys, values, unread = [] }: Announcement): readonly string[] {
+  if (keys.length > 0) return keys;
+  if (values.length > 0) return [`topic/${values[0].topic}`];
+  return unread.map(({ topic }) => `unread/${topic}`);
+}
 
 function* groupsOf(announcements: readonly Announcement[]): Steps<Announcement[][]> {
   const parents = new Map<string, string>();
@@ -95,7 +103,9 @@ function withList(discovered: AnnouncedValue[], list: Announcement, settings: Se
 function fieldsOf(parts: readonly Announcement[]) {
   const unique = new Map<string, AnnouncedValue>();
   const settings = new Set<string>();
+  let surplus = parts.reduce((sum, { surplus = 0 }) => sum + surplus, 0);
   for (const part of parts.filter(({ isOfList }) => !isOfList)) {
+    if (unique.size >= MOST_VALUES) surplus += part.values.length;
     for (const value of unique.size < MOST_VALUES ? part.values : []) {
       unique.getOrInsert(placeKey(value) + JSON.stringify([value.formula, value.binary]), value);
     }
@@ -113,7 +123,16 @@ function fieldsOf(parts: readonly Announcement[]) {
   // Of several values that one field gives, the first is the one that `values` can describe.
   const rank = ({ isDiagnostic, formula: { form } }: AnnouncedValue) =>
     Number(isDiagnostic === true) + 2 * Number(form === "unknown");
-  return { values: named.sort((a, b) => rank(a) - rank(b)), settings };
+  // Zigbee2MQTT's list may have the value whose template its discovery has made unreadable.
+  const listed = new Set(list?.values.map(({ name }) => name.toLowerCase()));
+  const unread = parts.flatMap(({ unread = [] }) => unread)
+    .filter(({ name }) => !listed.has(name.toLowerCase()));
+  return {
+    values: named.sort((a, b) => rank(a) - rank(b)),
+    unread: unread.slice(0, MOST_VALUES),
+    surplus: surplus + surplusOf(all) + surplusOf(unread),
+    settings,
+  };
 }
 
 class Draft {
@@ -131,7 +150,7 @@ class Draft {
 
   device(): AnnouncedDevice {
     const { parts, keys: [key], availability } = this;
-    const { values, settings } = fieldsOf(parts);
+    const { values, unread, surplus, settings } = fieldsOf(parts);
     const topics = [
       ...new Set(
         [
@@ -142,9 +161,13 @@ class Draft {
       ),
     ];
     return {
-      id: key === undefined ? topics[0] : `announced/${key.replace(/(^|\/)id\//, "$1")}`,
+      id: key === undefined
+        ? topics[0] ?? unread[0]?.topic
+        : `announced/${key.replace(/(^|\/)id\//, "$1")}`,
       name: key && (parts.find(({ name }) => name)?.name ?? nameIn(key.replace(/.*\/(?=.)/, ""))),
       values,
+      unread,
+      surplus,
       settings,
       topics,
       availability,
@@ -193,5 +216,5 @@ export function* joined(announcements: readonly Announcement[]): Steps<Announced
   yield* leaveToGateways(drafts);
   const devices: AnnouncedDevice[] = [];
   for (const draft of drafts) yield void devices.push(draft.device());
-  return devices.filter(({ topics }) => topics.length > 0);
+  return devices.filter(({ topics, unread }) => topics.length + unread.length > 0);
 }

@@ -9,12 +9,7 @@ import type { OperationsCore } from "../../core.ts";
 import { currentValue } from "../../topics/current_value.ts";
 import type { TopicsRoute } from "../../topics/route.ts";
 import type { SeenTopic } from "../../topics/seen.ts";
-import {
-  type AnnouncedKeys,
-  type Announcement,
-  type MessageField,
-  objectIn,
-} from "./announcement.ts";
+import { type AnnouncedKeys, type Announcement, objectIn } from "./announcement.ts";
 import { DeviceIndex } from "./device_index.ts";
 import { readDiscovery } from "./home_assistant.ts";
 import { joined } from "./joining.ts";
@@ -95,15 +90,19 @@ interface MadeIndex {
 
 /** Returns undefined if the caller may see nothing of the device. */
 function narrowed(all: Announcement, reads: (topic: string) => boolean): Announcement | undefined {
-  const isRead = ({ topic }: MessageField) => reads(topic);
+  const isRead = ({ topic }: { topic: string }) => reads(topic);
   const { availability } = all;
   const values = all.values.filter(isRead)
     .map((value) => ({ ...value, echoes: value.echoes?.filter(isRead) }));
   const [settings, topics] = [all.settings?.filter(isRead), all.topics?.filter(reads)];
-  if (values.length + (settings?.length ?? 0) + (topics?.length ?? 0) === 0) return undefined;
+  const unread = all.unread?.filter(isRead);
+  if (![values, unread, settings, topics].some((each) => each?.length)) {
+    // A count alone lists no device, and only adds to one of which the caller sees more.
+    return all.surplus ? { keys: all.keys, values, surplus: all.surplus } : undefined;
+  }
   const statuses = availability?.statuses.filter(isRead) ?? [];
   const own = statuses.length > 0 ? { ...availability!, statuses } : undefined;
-  return { ...all, values, settings, topics, availability: own };
+  return { ...all, values, unread, settings, topics, availability: own };
 }
 
 export class AnnouncementReader {
@@ -126,8 +125,8 @@ export class AnnouncementReader {
 
   get bytes(): number {
     return this.#read.values().flatMap(({ announcements }) => announcements).reduce(
-      (sum, { values, settings = [] }) =>
-        sum + BYTES.announcement + BYTES.field * (values.length + settings.length),
+      (sum, { values, unread = [], settings = [] }) =>
+        sum + BYTES.announcement + BYTES.field * (values.length + unread.length + settings.length),
       0,
     );
   }

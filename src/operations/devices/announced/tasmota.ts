@@ -52,6 +52,14 @@ function* leavesOf(part: unknown, path: FieldPath): Iterable<[FieldPath, unknown
   }
 }
 
+/** Makes no paths, so that it is quick for a huge sample. */
+function countLeaves(part: unknown, depth: number): number {
+  if (typeof part !== "object" || part === null) return 1;
+  if (depth === DEEPEST) return 0;
+  const items = Array.isArray(part) ? part : Object.values(part);
+  return items.reduce((sum, each) => sum + countLeaves(each, depth + 1), 0);
+}
+
 function unitOf([group]: FieldPath, key: string, sample: AnnouncedKeys): string | undefined {
   const { TempUnit: letter, PressureUnit: pressure } = sample;
   if (/^(Temperature|DewPoint|HeatIndex)$/.test(key)) {
@@ -155,14 +163,19 @@ export function readTasmota(
     offline: payloadValueIn(config.ofln) ?? "Offline",
   };
   const name = nameIn(config.dn);
+  const sample = isObject(sensors?.sn) ? sensors.sn : {};
+  const measured = sensorsOf(`${tele}SENSOR`, sample);
   return {
     keys: [prefix + macKey(nameIn(mac) ?? "")],
     name: name === undefined || name === "Tasmota" ? nameIn(own) : name,
     values: [
-      ...isObject(sensors?.sn) ? sensorsOf(`${tele}SENSOR`, sensors.sn) : [],
+      ...measured,
       ...relaysOf(config, tele, stat),
       ...switchesOf(config, tele, stat),
     ],
+    surplus: measured.length < MOST_VALUES
+      ? 0
+      : countLeaves(Object.values(sample).filter(isObject), 0) - MOST_VALUES,
     topics: ["LWT", "STATE", "SENSOR"].map((level) => tele + level),
     availability: sleeps ? undefined : { statuses: [status], mode: "all" },
     sleeps,

@@ -11,6 +11,7 @@ import {
   objectIn,
   payloadValueIn,
   placed,
+  surplusOf,
   topicIn,
   unitIn,
   zigbeeKey,
@@ -133,8 +134,11 @@ function announced(device: AnnouncedKeys, base: string, prefix: string): Announc
   const values: AnnouncedValue[] = [];
   // Each device that takes updates reports on them.
   const settings = [{ topic, field: "update" }];
-  for (const expose of itemsOf(isObject(definition) && definition.exposes).filter(isObject)) {
+  const exposes = isObject(definition) && definition.exposes;
+  let surplus = surplusOf(exposes);
+  for (const expose of itemsOf(exposes).filter(isObject)) {
     const isGroup = expose.property === undefined;
+    if (isGroup) surplus += surplusOf(expose.features);
     for (const each of isGroup ? itemsOf(expose.features).filter(isObject) : [expose]) {
       const value = valueOf(topic, each, isGroup ? expose : undefined);
       if (value) values.push(value);
@@ -145,6 +149,7 @@ function announced(device: AnnouncedKeys, base: string, prefix: string): Announc
     keys: [`${prefix}id/zigbee2mqtt_${address}`, zigbeeKey(topic)],
     name: nameIn(name),
     values,
+    surplus,
     settings,
     // The list does not say whether `availability` is on.
     topics: [topic, `${topic}/availability`],

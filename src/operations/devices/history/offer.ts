@@ -16,12 +16,12 @@ import * as usual from "../../topics/suggestion.ts";
 import { omitsAmqp } from "../../topics/suiting_tables.ts";
 import { fieldOf } from "../announced/announcement.ts";
 import type { DeviceIndex } from "../announced/device_index.ts";
-import { placeKey } from "../announced/joining.ts";
+import { type AnnouncedDevice, placeKey } from "../announced/joining.ts";
 import type { DeviceLine } from "../line.ts";
 import type { HistoryOffer, OfferedTable } from "./answers.ts";
 import { EntryPlan } from "./entries.ts";
 import { FilterFinder } from "./filters.ts";
-import { omissions } from "./omissions.ts";
+import { omissions, unreadOf } from "./omissions.ts";
 import { PresentTables } from "./present_tables.ts";
 import { type RuleParts, RulePlan } from "./rule_plan.ts";
 import { type PlannedTable, TablePlan } from "./table_plan.ts";
@@ -62,6 +62,8 @@ export function savedMarks(settings: Settings, tree: TopicsRoute, index: DeviceI
 
 export interface OfferParts {
   readonly chosen: readonly DeviceLine[];
+  /** The chosen devices that have no line of their own, each with the line that stands for it. */
+  readonly unlisted: readonly (readonly [DeviceLine, AnnouncedDevice])[];
   /** As the files have them. */
   readonly settings: Settings;
   readonly tree: TopicsRoute;
@@ -136,6 +138,16 @@ export class OfferMaker {
     })
       .offers(wishes);
     const all = [...changes, ...entries];
+    const leftOut = [];
+    for (const { line, leftOut: own } of wishes) {
+      for (const each of own.concat(line.devices.flatMap(unreadOf))) {
+        leftOut.push({ line, ...each });
+      }
+      yield;
+    }
+    for (const [line, device] of this.parts.unlisted) {
+      yield void leftOut.push(...unreadOf(device).map((each) => ({ line, ...each })));
+    }
     return {
       chosen: chosen.length,
       unsaved,
@@ -144,9 +156,7 @@ export class OfferMaker {
       row_days: usual.ROW_DAYS,
       rollup_days: usual.ROLLUP_DAYS,
       wait_seconds: usual.WAIT_SECONDS,
-      left_out: omissions(
-        wishes.flatMap(({ line, leftOut }) => leftOut.map((it) => ({ line, ...it }))),
-      ),
+      left_out: omissions(leftOut),
       changes: all,
       alerts,
       refusal: this.#refusal([...all, ...alerts.flatMap(({ changes }) => changes)]),

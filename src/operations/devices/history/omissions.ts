@@ -1,4 +1,6 @@
 /** Says why a value gets no history, or a device no alert. */
+import { MOST_VALUES } from "../announced/announcement.ts";
+import type { AnnouncedDevice } from "../announced/joining.ts";
 import type { DeviceLine } from "../line.ts";
 import type { Omission } from "./answers.ts";
 
@@ -10,6 +12,10 @@ export const REASONS = {
   format: "Its messages need a table of their own kind. Open the topic, and save it there.",
   shared: "It is computed from the same field as another value, and the table keeps that field.",
   template: "Its template cannot be expressed, so it is kept raw and without a unit.",
+  unread: "Its template reads several fields or the clock, or is not understood. " +
+    "Open the topic, and save its fields there.",
+  surplus:
+    `Only ${MOST_VALUES} values of a device are read. Open the topic, and save the others there.`,
   condition: "No rule can express what their announcement tests. Add an alert at the value's plot.",
   storage: "They store energy, so a low charge is usual.",
   voltage: "They give no percentage, so choose a limit at the battery's plot.",
@@ -20,6 +26,14 @@ export const REASONS = {
   noStatus: "They have no status topic of their own. If they report regularly, add an alert on " +
     "silence at one of their plots.",
 } as const;
+
+/** Returns what an announcement has, and its reader has not taken. */
+export function unreadOf({ unread, surplus }: AnnouncedDevice): { reason: string; name: string }[] {
+  return [
+    ...unread.map(({ name }) => ({ reason: REASONS.unread, name })),
+    ...surplus > 0 ? [{ reason: REASONS.surplus, name: `about ${surplus} more` }] : [],
+  ];
+}
 
 /** Groups what devices lack by its reason. */
 export function omissions(

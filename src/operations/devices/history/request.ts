@@ -9,7 +9,8 @@ import { removedTables } from "../../topics/removed_routes.ts";
 import type { TopicsRoute } from "../../topics/route.ts";
 import { tableProviderOf } from "../../topics/suggestion.ts";
 import { visitAll } from "../../v1/listing.ts";
-import type { DeviceLine } from "../line.ts";
+import type { AnnouncedDevice } from "../announced/joining.ts";
+import { DeviceLine } from "../line.ts";
 import type { MadeList } from "../list_maker.ts";
 import type { HistoryOffer } from "./answers.ts";
 import { OfferMaker } from "./offer.ts";
@@ -33,15 +34,26 @@ export async function offerOf(
   const known = new Set<string>();
   const firing = new Set<string>();
   const chosen: DeviceLine[] = [];
+  const lineOfTopic = new Map<string, DeviceLine>();
   await tree.visitKnown(({ topic }) => known.add(topic));
   await visitAll(lines, clock, (line) => {
-    for (const { topic } of line.sources) known.add(topic);
+    for (const { topic } of line.sources) {
+      known.add(topic);
+      if (index.unlisted.length > 0) lineOfTopic.set(topic, line);
+    }
     for (const { topics } of line.devices) for (const topic of topics) known.add(topic);
     for (const { rule } of line.alerts) firing.add(rule);
     if (isChosen(line)) chosen.push(line);
   });
+  const unlisted: [DeviceLine, AnnouncedDevice][] = [];
+  await visitAll(index.unlisted, clock, (device) => {
+    const { id, name = id, unread: [{ topic }] } = device;
+    const line = lineOfTopic.get(topic) ?? Object.assign(new DeviceLine(id, [name]), { name });
+    if (isChosen(line)) unlisted.push([line, device]);
+  });
   const maker = new OfferMaker({
     chosen,
+    unlisted,
     settings,
     tree,
     index,
