@@ -4,7 +4,7 @@ import { type Content, h } from "./dom.ts";
 import { type RouteError, state } from "./state.ts";
 
 /** What a button or a view needs. */
-export interface Need {
+interface Need {
   readonly scope: string;
   /** True if it also needs `broker.operations.actions`. */
   readonly actions: boolean;
@@ -127,7 +127,7 @@ function whatOpens(need: Need): string {
 }
 
 /** Says what the operator lacks, and lists the steps that grant it. */
-export function howToOpen(need: Need): Content {
+function howToOpen(need: Need): Content {
   const { name, scopes, of_environment: ofEnvironment, files } = state.me;
   const keys = missingKeys(need);
   const say = (more = "") => h("p", null, whatOpens(need), more);

@@ -15,7 +15,7 @@ import type { Retention } from "./figures.ts";
 import { type PlotSource, sourceIn } from "./plot/plot.ts";
 import { type Feed, feed, place, type Query, setQuery, withQuery } from "./state.ts";
 
-export interface TableColumn {
+interface TableColumn {
   readonly name: string;
   readonly type: string;
   /** The level of the topic that the column holds, or else its path in the payload. */

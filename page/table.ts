@@ -405,7 +405,7 @@ export function section(
 }
 
 /** A column of a table that cannot be sorted. `kind` is the CSS class of its cells. */
-export type PlainColumn<Row> = readonly [label: string, kind: string, show: (row: Row) => Content];
+type PlainColumn<Row> = readonly [label: string, kind: string, show: (row: Row) => Content];
 
 /** Draws rows that are already in their order. A column that is `false` is left out. */
 export function plainTable<Row>(

@@ -43,7 +43,7 @@ interface TopicValues {
 }
 
 /** The readings that a line, a cell or a rule is about. */
-export interface ValueSubject {
+interface ValueSubject {
   readonly field: string;
   /** Topics or filters. */
   readonly topics: readonly string[];

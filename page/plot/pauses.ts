@@ -42,14 +42,14 @@ const LONGEST_REPEAT_MS = 2_000;
 const MOST_SETTINGS = 4;
 
 /** The time from a reading of `value` to the next point, or to the end of the plot. */
-export interface Pause {
+interface Pause {
   readonly value: number;
   readonly from: number;
   readonly to: number;
   readonly next?: TracePoint;
 }
 
-export interface Hold {
+interface Hold {
   /** The value counts until this time. */
   readonly to: number;
   /** True if the device was silent because nothing changed, and not just between two samples. */

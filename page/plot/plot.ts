@@ -5,7 +5,7 @@ import { type Query, setQuery, state, withQuery } from "../state.ts";
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;
 
-export const KINDS = ["measurement", "counter", "sum", "state"] as const;
+const KINDS = ["measurement", "counter", "sum", "state"] as const;
 export type ValueKind = typeof KINDS[number];
 
 export const hasBars = (kind?: ValueKind) => kind === "counter" || kind === "sum";

@@ -5,7 +5,7 @@ import { state, withQuery } from "../state.ts";
 import { section } from "../table.ts";
 
 /** A longer list begins folded. */
-export const MOST_UNFOLDED = 8;
+const MOST_UNFOLDED = 8;
 
 export function foldedIfLong(count: number, noun: string, list: Content): Content {
   return count <= MOST_UNFOLDED

@@ -2,7 +2,7 @@
 import { type Content, h } from "../dom.ts";
 import { place, setQuery } from "../state.ts";
 
-export interface LineParts {
+interface LineParts {
   readonly badge: Content;
   readonly text: Content;
   /** Each stands in small print below the text. */

@@ -1,7 +1,7 @@
 /** A healthy house of 60 devices. All but four announce themselves, as their firmware would. */
 import type { Sent } from "../support/server.ts";
 
-export interface HouseDevice {
+interface HouseDevice {
   /** The name of its line. */
   readonly name: string;
   readonly announcements: readonly Sent[];

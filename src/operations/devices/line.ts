@@ -11,7 +11,7 @@ import type { DeviceSource } from "./source.ts";
 /** A reading that comes so long after `offline` shows that the device has come back without a word. */
 const OUTLIVED_MS = 60_000;
 
-export type Death = "offline" | "silent";
+type Death = "offline" | "silent";
 
 const latestOf = (sources: readonly DeviceSource[]) =>
   sources.reduce((latest, { atMs = -Infinity }) => Math.max(latest, atMs), -Infinity);

@@ -17,7 +17,7 @@ import { shortNames } from "./names.ts";
 import { readSigns } from "./shown_values.ts";
 import type { DeviceSource } from "./source.ts";
 
-export interface LineParts {
+interface LineParts {
   readonly sources: readonly DeviceSource[];
   readonly alerts: readonly FiringAlert[];
   readonly entries: readonly DeviceEntry[];

@@ -4,7 +4,7 @@ import type { PayloadValue } from "../topics/values.ts";
 import type { MessageTraits } from "./message.ts";
 
 /** Where a value is saved. */
-export interface ValuePlace {
+interface ValuePlace {
   readonly table: string;
   readonly column: string;
 }

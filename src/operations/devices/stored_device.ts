@@ -47,7 +47,7 @@ export interface RowLayout {
   readonly waitMs: number;
 }
 
-export type RowOfDevice = Pick<IngestedRow, "id" | "receivedAt" | "doc">;
+type RowOfDevice = Pick<IngestedRow, "id" | "receivedAt" | "doc">;
 
 interface DatedValue extends LastValue {
   /** The device's own time, if that is plausible. As in a query, the latest by it counts. */

@@ -40,7 +40,7 @@ export function csvTime(time: string, format: CsvFormat): string {
  * formula. Some spreadsheets start a new cell at a semicolon, tab or line break, even inside
  * quotes. Text after those characters is therefore protected too.
  */
-export function csvCell(cell: CsvValue): string {
+function csvCell(cell: CsvValue): string {
   if (typeof cell !== "string") return String(cell ?? "");
   const text = cell.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
   return /[",;\t\r\n]|^$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;

@@ -73,7 +73,7 @@ export interface Announcement {
 }
 
 /** Parsing more of one device at once would delay publishes. */
-export const LONGEST_ANNOUNCEMENT = 256 * 1024;
+const LONGEST_ANNOUNCEMENT = 256 * 1024;
 
 /** The largest known devices have some hundred values. */
 export const MOST_VALUES = 500;

@@ -1,7 +1,7 @@
 /** The answer of the route `devices/history`. The page uses this file too. */
 import type { SingleChange } from "../../../config/edits/change.ts";
 
-export interface NamedDevice {
+interface NamedDevice {
   readonly id: string;
   readonly name: string;
 }

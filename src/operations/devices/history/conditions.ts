@@ -82,7 +82,7 @@ export function conditionsFor(
   return test.is === ">=" && !isMet ? [{ key: "below", value: test.limit }] : [];
 }
 
-export interface UsualAlarm {
+interface UsualAlarm {
   readonly kind: AlertKind;
   /** It is empty if no rule can express the alarm. */
   readonly conditions: readonly UsualCondition[];

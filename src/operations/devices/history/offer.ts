@@ -60,7 +60,7 @@ export function savedMarks(settings: Settings, tree: TopicsRoute, index: DeviceI
   };
 }
 
-export interface OfferParts {
+interface OfferParts {
   readonly chosen: readonly DeviceLine[];
   /** The chosen devices that have no line of their own, each with the line that stands for it. */
   readonly unlisted: readonly (readonly [DeviceLine, AnnouncedDevice])[];

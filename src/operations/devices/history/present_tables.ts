@@ -14,7 +14,7 @@ export interface PathColumn {
   readonly path: FieldPath;
 }
 
-export interface PresentTable {
+interface PresentTable {
   readonly table: IngestTable;
   readonly routes: readonly Block[];
   readonly columns: readonly PathColumn[];

@@ -33,7 +33,7 @@ import {
 import { REASONS } from "./omissions.ts";
 import { hasColumnText, isKeepable, typesOf } from "./storable.ts";
 
-export type WantedType = "REAL" | "TEXT";
+type WantedType = "REAL" | "TEXT";
 
 export interface WantedValue {
   /** It may have `+`. */
