@@ -276,7 +276,9 @@ export class Restoration {
   #queueForGroups({ offset, message }: StoredRecord, bytes: number, sent: Set<string>): number {
     if (this.#groups.isEmpty) return 0;
     const since = this.context.clock.monotonic() - this.#ageMs(message.timestamp);
-    const returned = new Set(this.#returned.get(offset)?.filter(({ name }) => !sent.has(name)));
+    const listed = this.#returned.get(offset);
+    for (const group of listed ?? []) if (sent.has(group.name)) group.rowStale(offset);
+    const returned = new Set(listed?.filter(({ name }) => !sent.has(name)));
     for (const group of returned) group.backlog.restore({ offset, bytes }, since, true);
     let queued = returned.size;
     if (message.qos === 0 || message.onlyFor !== "") return queued;

@@ -4,7 +4,7 @@ import type { InFlight, SessionStore, WindowChange } from "../../storage/contrac
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "./link.ts";
-import type { RowChanges } from "./row_changes.ts";
+import type { Position, RowChanges } from "./row_changes.ts";
 import type { RowWriter } from "./row_writer.ts";
 import type { Session } from "./session.ts";
 import { lostForSize } from "./shed.ts";
@@ -45,6 +45,11 @@ export interface AssigningGroup {
   cursorStored(cursor: Offset): void;
   /** The message was acknowledged, or dropped with the member's session. */
   finished(offset: Offset): void;
+  /**
+   * The finished message had QoS 2, so no start may queue it again. If this returns a position, the
+   * write that deletes the message's row must wait for that, and carry the group's cursor.
+   */
+  completed(offset: Offset, rows: LogRows): Position | undefined;
   /** Requeues a message in memory. Storage must already list it as requeued. */
   giveBack(offset: Offset, bytes: number): void;
   /** Storage lists the message as requeued, and should no longer. */
@@ -182,8 +187,14 @@ export class LogRows implements WindowSource {
     const out = this.#out.get(entry.packetId);
     if (out === undefined) return;
     this.#remove(entry);
-    if (out.group === undefined) this.queue.settle(entry.offset);
-    else out.group.finished(entry.offset);
+    const { group } = out;
+    if (group === undefined) return this.queue.settle(entry.offset);
+    group.finished(entry.offset);
+    if (entry.qos < 2 || !this.session.keepsRows) return;
+    const position = group.completed(entry.offset, this);
+    if (position === undefined) return;
+    this.writer.storeFirst(position);
+    (this.writer.changes.groups ??= new Set()).add(group);
   }
 
   tooLarge({ delivery }: WindowEntry): void {
@@ -262,10 +273,11 @@ export class LogRows implements WindowSource {
     return end > cursor + 1 ? [1, end - cursor - 1] : undefined;
   }
 
-  /** Returns the read position of each group that has assigned a message since the last write. */
+  /** Returns the read positions of the groups that the next write concerns. */
   groupCursors(): Map<AssigningGroup, Offset> {
     const cursors = new Map<AssigningGroup, Offset>();
-    for (const { group } of this.writer.changes.assignments) {
+    const { assignments, groups = [] } = this.writer.changes;
+    for (const group of [...assignments.map(({ group }) => group), ...groups]) {
       if (group.kept && !cursors.has(group)) cursors.set(group, group.cursorWith(this));
     }
     return cursors;

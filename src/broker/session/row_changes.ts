@@ -2,7 +2,10 @@ import type { InFlight } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { RowOrigin } from "./channel_rows.ts";
 import type { WindowEntry } from "./window.ts";
-import type { GroupAssignment } from "./log_rows.ts";
+import type { AssigningGroup, GroupAssignment } from "./log_rows.ts";
+
+/** A reader's position, which has a write of its own. */
+export type Position = Pick<RowOrigin, "flush" | "flushes">;
 
 /** A received PUBREC that waits to be stored. `proceed` sends the PUBREL afterwards. */
 export interface Receipt {
@@ -29,7 +32,9 @@ export class RowChanges {
    * position shows that those messages were delivered. If the broker crashed before storing the
    * position, it would deliver them again.
    */
-  origins: Set<RowOrigin> | undefined;
+  origins: Set<Position> | undefined;
+  /** The shared groups whose positions are written with this batch, for the same reason. */
+  groups: Set<AssigningGroup> | undefined;
   acknowledged = 0;
   /**
    * True if the batch has anything to write, even if only the session's read position has changed.
@@ -47,6 +52,7 @@ export class RowChanges {
     this.assignments.push(...later.assignments);
     this.receipts.push(...later.receipts);
     for (const origin of later.origins ?? []) (this.origins ??= new Set()).add(origin);
+    for (const group of later.groups ?? []) (this.groups ??= new Set()).add(group);
     this.acknowledged += later.acknowledged;
     return this;
   }

@@ -16,6 +16,7 @@ import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { AckTimeout } from "./ack_timeout.ts";
 import type { AssigningGroup, LogRows } from "../session/log_rows.ts";
+import type { Position } from "../session/row_changes.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import { admitReceiver, fitsPacket, qosOf, screen, send } from "../session/sending.ts";
 
@@ -85,7 +86,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.#ackTimeout = ackTimeoutMs === undefined
       ? undefined
       : new AckTimeout(this, ackTimeoutMs, broadcastLog.sessions, context);
-    this.backlog = new Backlog(this, broadcastLog, context, expiresAfterMs, 0);
+    this.backlog = new Backlog(this, broadcastLog, context, expiresAfterMs);
     this.#live = new LiveBacklog(this, context);
     this.members = new Members(name.endsWith(`${ORDERED}/${filter}`));
     this.#logFeed = listFeed(this.backlog, () => this.#nextOfLog());
@@ -213,7 +214,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
 
   offer(message: Message, ofChannel: boolean): void {
     this.#ackTimeout?.watch();
-    this.backlog.bypassed();
+    this.backlog.position.bypassed();
     const offered = fromMemory(message, ofChannel);
     offered.atOnce = this.members.takeAtOnce(message);
     if (this.#live.length === 0 && this.#place(offered)) return;
@@ -392,19 +393,23 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   }
 
   cursorWith(window: LogRows): Offset {
-    return this.backlog.cursorWith(window);
+    return this.backlog.position.cursorWith(window);
   }
 
   assignmentStored(offset: Offset): void {
-    this.backlog.assignmentStored(offset);
+    this.backlog.position.assignmentStored(offset);
   }
 
   cursorStored(cursor: Offset): void {
-    this.backlog.cursorStored(cursor);
+    this.backlog.position.cursorStored(cursor);
   }
 
   finished(offset: Offset): void {
     this.backlog.finished(offset);
+  }
+
+  completed(offset: Offset, window: LogRows): Position | undefined {
+    return this.kept ? this.backlog.position.completed(offset, window) : undefined;
   }
 
   giveBack(offset: Offset, bytes: number): void {
@@ -413,7 +418,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   }
 
   rowStale(offset: Offset): void {
-    this.backlog.rowStale(offset);
+    this.backlog.position.rowStale(offset);
   }
 
   lost(): void {

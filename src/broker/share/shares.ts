@@ -96,7 +96,7 @@ export class Shares {
     for (const { name, cursor } of images) {
       const group = this.make(name);
       group.kept = true;
-      group.backlog.begin(cursor);
+      group.backlog.position.begin(cursor);
     }
   }
 
@@ -191,8 +191,8 @@ export class Shares {
     const backlog = this.#groups.get(name)?.backlog;
     return {
       name,
-      cursor: backlog?.cursorWith(undefined) ?? this.broadcastLog.end,
-      returned: backlog?.rows ?? [],
+      cursor: backlog?.position.cursorWith(undefined) ?? this.broadcastLog.end,
+      returned: backlog?.position.rows ?? [],
     };
   }
 }

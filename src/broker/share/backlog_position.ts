@@ -1,0 +1,270 @@
+import { Serial } from "../../platform/async/serial.ts";
+import type { Priority } from "../../storage/contract.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { BroadcastLog } from "../broadcast/log.ts";
+import type { OwedList } from "../broadcast/owed.ts";
+import type { AckDrain, Flushable } from "../drain.ts";
+import type { LogRows } from "../session/log_rows.ts";
+import type { Position } from "../session/row_changes.ts";
+import { NO_SESSION } from "../session/session_record.ts";
+
+export interface PositionOwner {
+  readonly name: string;
+  readonly kept: boolean;
+  /**
+   * Returns the client id of any member of the shared subscription that has a persistent session.
+   * The id is needed to save the group's read position, because storage writes that position only
+   * as part of a session update.
+   */
+  carrier(): string | undefined;
+}
+
+/** The group's unfinished messages, except those that a persistent session has. */
+interface Queue {
+  readonly owed: OwedList;
+  readonly returned: OwedList;
+  readonly lent: ReadonlyMap<Offset, unknown>;
+  requeueBefore(offset: Offset): void;
+}
+
+/**
+ * Stores where a shared subscription group resumes after a restart: a cursor in the broadcast log,
+ * and a list of requeued messages. A restart must not skip an unfinished message. So the cursor stays
+ * at that message until the message is finished, or until storage lists it as in flight or requeued.
+ */
+export class BacklogPosition implements Flushable {
+  /** As it was last written to storage. */
+  #cursor: Offset = 0;
+  /** The offsets of the messages that storage lists as requeued. */
+  readonly #rows = new Set<Offset>();
+  /**
+   * Maps a message's offset to the in-flight window of the group member that was given the message.
+   * An entry stays only until storage has recorded which member has the message.
+   */
+  readonly #assigned = new Map<Offset, LogRows>();
+  /**
+   * The offsets of the messages that the next storage write must remove from the group's list of
+   * requeued messages.
+   */
+  #taken: Offset[] = [];
+  /** The offsets that the write under way adds to that list, or removes from it. */
+  #inWrite: readonly Offset[] = [];
+  /** The highest offset of a completed QoS 2 message. No unfinished one keeps the cursor before it. */
+  #completed: Offset = 0;
+  #dirty = false;
+  readonly #writes = new Serial();
+
+  constructor(
+    private readonly owner: PositionOwner,
+    private readonly queue: Queue,
+    private readonly broadcastLog: BroadcastLog,
+    private readonly drain: AckDrain,
+  ) {}
+
+  get label(): string {
+    return `the shared group ${this.owner.name}`;
+  }
+
+  get rows(): readonly Offset[] {
+    return [...this.#rows];
+  }
+
+  begin(cursor: Offset): void {
+    this.#cursor = cursor;
+  }
+
+  isListed(offset: Offset): boolean {
+    return this.#rows.has(offset);
+  }
+
+  /** Storage has listed the message as requeued. */
+  listed(offset: Offset): void {
+    // The assignment will never be stored, so it no longer holds back the cursor.
+    if (this.#assigned.delete(offset)) this.touch();
+    this.#rows.add(offset);
+    if (this.#taken.includes(offset)) this.#taken = this.#taken.filter((each) => each !== offset);
+  }
+
+  /**
+   * Schedules the removal of a requeued message's row, unless it has meanwhile been requeued again.
+   */
+  rowStale(offset: Offset): void {
+    if (this.#rows.has(offset)) return;
+    this.#taken.push(offset);
+    this.touch();
+  }
+
+  #forgetRow(offset: Offset): void {
+    if (this.#rows.delete(offset)) this.#taken.push(offset);
+  }
+
+  /** The write of `window` records the member, and takes a listed message off the list. */
+  assigned(offset: Offset, window: LogRows): void {
+    if (!this.#rows.delete(offset)) this.#assigned.set(offset, window);
+  }
+
+  assignmentStored(offset: Offset): void {
+    if (!this.#assigned.delete(offset) || !this.#rows.has(offset)) return;
+    this.#forgetRow(offset);
+    this.touch();
+  }
+
+  /**
+   * Called after `cursor` has been saved as the group's read position. Schedules another write if
+   * `cursor` is already out of date.
+   *
+   * This can happen when several members save their sessions at the same time. Each member saves a
+   * position that stops at the other members' unsaved messages. Once all are saved, the position
+   * can move on.
+   */
+  cursorStored(cursor: Offset): void {
+    this.#cursor = Math.max(this.#cursor, cursor);
+    if (this.cursorWith(undefined) > this.#cursor) this.touch();
+  }
+
+  /**
+   * Called for a message that the group gets from memory. The log may hold it for others, and a
+   * start would queue it again if the stored cursor stayed before it.
+   */
+  bypassed(): void {
+    if (this.queue.owed.length === 0 && this.broadcastLog.end > this.#cursor) this.touch();
+  }
+
+  finished(offset: Offset): void {
+    if (this.#assigned.delete(offset)) this.touch();
+    this.#forgetRow(offset);
+  }
+
+  /**
+   * Called after `finished` for a QoS 2 message, whose row `window` is about to delete. A start would
+   * queue the message again if the cursor were before it then, or if it were listed as requeued.
+   * Returns undefined if neither can be.
+   */
+  completed(offset: Offset, window: LogRows): Position | undefined {
+    if (this.#cursor > offset && !this.#mayBeListed(offset)) return undefined;
+    return { flush: (priority) => this.#storeCompleted(offset, window, priority) };
+  }
+
+  #mayBeListed(offset: Offset): boolean {
+    return this.#taken.includes(offset) || this.#inWrite.includes(offset);
+  }
+
+  /** Writes nothing if it is enough that `window` stores the cursor with its rows. */
+  async #storeCompleted(offset: Offset, window: LogRows, priority: Priority): Promise<void> {
+    if (this.cursorWith(window) > offset && !this.#mayBeListed(offset)) return;
+    this.#completed = Math.max(this.#completed, offset);
+    // A start can leave queued messages before one that is in flight.
+    this.queue.requeueBefore(offset);
+    this.touch();
+    await this.flush(priority);
+  }
+
+  touch(): void {
+    if (!this.owner.kept) return;
+    this.#dirty = true;
+    this.drain.add(this);
+  }
+
+  get dirty(): boolean {
+    return this.#dirty && this.owner.kept;
+  }
+
+  /**
+   * Returns the offset at which the shared subscription must resume after a restart, so that no
+   * message is lost.
+   *
+   * A restart restores the messages that storage lists as in flight or requeued. Any other
+   * unfinished message can be found only by reading on from this offset. So the result is the
+   * offset of the oldest unfinished message that storage does not list.
+   * @param window a member's in-flight messages, which the caller saves in the same write as the
+   *   result. They count as listed.
+   */
+  cursorWith(window: LogRows | undefined): Offset {
+    let cursor = this.queue.owed.firstOffset ?? this.broadcastLog.end;
+    for (const [offset, holder] of this.#assigned) {
+      if (holder !== window && !this.#rows.has(offset) && offset < cursor) cursor = offset;
+    }
+    for (const offset of this.queue.lent.keys()) {
+      if (!this.#rows.has(offset) && offset < cursor) cursor = offset;
+    }
+    for (const { offset } of this.queue.returned.values()) {
+      if (!this.#rows.has(offset) && offset < cursor) cursor = offset;
+    }
+    return Math.max(cursor, this.#cursor);
+  }
+
+  /**
+   * Saves the offset at which the shared subscription resumes after a restart.
+   *
+   * A message before that offset may still be in flight to a non-persistent session. A restart
+   * would lose that session and skip the message. To prevent this, such messages are first marked
+   * as requeued in storage. So are those before a completed QoS 2 message, while storage has yet to
+   * record their member.
+   */
+  flush(priority: Priority): Promise<void> {
+    return this.#writes.run(async () => {
+      if (!this.dirty) return;
+      this.#dirty = false;
+      try {
+        await this.#write(priority);
+      } catch (error) {
+        this.touch();
+        throw error;
+      } finally {
+        this.#inWrite = [];
+      }
+    });
+  }
+
+  async #write(priority: Priority): Promise<void> {
+    const { owner } = this;
+    const rowless = [
+      ...this.queue.lent.keys(),
+      ...this.queue.returned.values().map(({ offset }) => offset),
+      ...this.#assigned.keys().filter((offset) => offset < this.#completed),
+    ].filter((offset) => !this.#rows.has(offset));
+    if (rowless.length > 0) {
+      this.#inWrite = rowless;
+      const returned = rowless.map((offset) => ({ group: owner.name, offset }));
+      await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
+      for (const offset of rowless) {
+        if (this.#isUnfinished(offset)) this.#rows.add(offset);
+        else this.#taken.push(offset);
+      }
+    }
+    const carrier = owner.carrier();
+    if (carrier === undefined || !owner.kept) return;
+    const taken = this.#inWrite = this.#taken;
+    this.#taken = [];
+    const cursor = this.cursorWith(undefined);
+    try {
+      await this.broadcastLog.sessions.change({
+        clientId: carrier,
+        put: [],
+        drop: [],
+        groups: [{ name: owner.name, cursor }],
+        taken: taken.map((offset) => ({ group: owner.name, offset })),
+      }, priority);
+      this.#cursor = cursor;
+    } catch (error) {
+      if (owner.kept) this.#taken.unshift(...taken);
+      if (owner.carrier() === carrier) throw error;
+      // The deletion of the member's session may have overtaken this write.
+      this.touch();
+    }
+  }
+
+  /** False once storage has recorded a member for the message, too. */
+  #isUnfinished(offset: Offset): boolean {
+    return this.queue.lent.has(offset) || this.#assigned.has(offset) ||
+      this.queue.returned.values().some((owed) => owed.offset === offset);
+  }
+
+  clear(): void {
+    this.#rows.clear();
+    this.#taken = [];
+    this.#assigned.clear();
+    this.#dirty = false;
+    this.drain.remove(this);
+  }
+}
