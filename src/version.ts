@@ -1,7 +1,7 @@
 /** The version and build information of this program. */
 
 /** The version of this broker. The release check fails if the git tag differs from it. */
-export const VERSION = "0.8.0";
+export const VERSION = "0.9.0";
 
 /**
  * The source revision of this build. The build script replaces the value. It must not exceed 24
