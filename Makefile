@@ -3,7 +3,8 @@
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes and
-# their C library, and `build`, `deb` and `test-built` for tools (packaging/tools.sh).
+# their C library, `build`, `deb` and `test-built` for tools (packaging/tools.sh), and `test-built` and
+# `test-deb` for a small Debian.
 
 DENO_VERSION := 2.9.6
 
@@ -170,7 +171,7 @@ build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
 	$(DENO) run --allow-all --cached-only packaging/build.ts --targets '$(TARGETS)' --kind '$(KIND)' $(BUILD_FLAGS)
 
-# The part of `test-built` that CI runs: the launcher, its cache, and a root that has only BusyBox.
+# CI runs this part of `test-built`, and `test-deb`: the launcher, its cache, and a root that has only BusyBox.
 test-portable: dependencies peers
 	@SAGUIN_ROOTS=BusyBox $(EXECUTABLE) $(SIDE_BY_SIDE) \
 	  $(patsubst %,tests/packaging/built/%_test.ts,anywhere eviction launcher runtime_cache)
@@ -213,7 +214,7 @@ test-kinds: bin/saguin stand-in
 	@$(EXECUTABLE) $(SIDE_BY_SIDE) tests/packaging/built/smoke_test.ts $(KIND_TESTS)
 
 # A stage that fails does not stop the next ones.
-STAGES := check-and-build test-executable compat-executable smoke test-portable test-kinds
+STAGES := check-and-build test-executable compat-executable smoke test-portable test-deb test-kinds
 ci:
 	@times=; failed=; for stage in $(STAGES); do \
 	  from=$$(date +%s); \

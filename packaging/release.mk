@@ -1,6 +1,7 @@
 # The targets for packages and releases. The Makefile includes this file, so run them from the root.
 #
 #   make deb, make npm   packages in dist/
+#   make test-deb        packs and installs the executable that `make build` made, as CI does
 #   make headline        measures the figures of the README
 #   make test-release    the tests that CI leaves to a release
 #   make release         builds every download, and tests those files
@@ -8,12 +9,13 @@
 
 .PHONY: deb npm test-built small-debian test-packages test-alone test-arm64 release-check release \
 	test-release release-files built-and-benches test-stand-in test-today compat-tag test-weekly \
-	tagged-release headline test-systemd power-cuts-beside
+	tagged-release headline test-systemd power-cuts-beside test-deb
 
+PACK_DEB = $(DENO) run --allow-all --cached-only packaging/deb.ts --targets
 deb: TARGETS := $(LINUX)
 deb: build
 	packaging/tools.sh deb
-	$(DENO) run --allow-all --cached-only packaging/deb.ts --targets '$(TARGETS)'
+	$(PACK_DEB) '$(TARGETS)'
 
 npm: dependencies
 	$(DENO) run --allow-all --cached-only packaging/npm.ts
@@ -30,6 +32,12 @@ small-debian: peers $(DOWNLOADS) .packaging/debian.tar
 .packaging/debian.tar:
 	packaging/tools.sh test
 	packaging/debian/root.sh $@
+
+# The one story of the package that CI plays. It packs the executable that `build` made for this machine.
+test-deb: dependencies .packaging/debian.tar
+	packaging/tools.sh deb test
+	$(PACK_DEB) $(HOST)
+	$(DENO) $(TEST) tests/packaging/built/debian_test.ts
 
 test-packages: small-debian
 	SAGUIN_PORTS=20000-21000 SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
