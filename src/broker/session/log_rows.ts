@@ -4,7 +4,7 @@ import type { InFlight, SessionStore, WindowChange } from "../../storage/contrac
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "./link.ts";
-import type { Position, RowChanges } from "./row_changes.ts";
+import type { PositionWrite, RowChanges } from "./row_changes.ts";
 import type { RowWriter } from "./row_writer.ts";
 import type { Session } from "./session.ts";
 import { lostForSize } from "./shed.ts";
@@ -49,7 +49,7 @@ export interface AssigningGroup {
    * The finished message had QoS 2, so no start may queue it again. If this returns a position, the
    * write that deletes the message's row must wait for that, and carry the group's cursor.
    */
-  completed(offset: Offset, rows: LogRows): Position | undefined;
+  completed(offset: Offset, rows: LogRows): PositionWrite | undefined;
   /** Requeues a message in memory. Storage must already list it as requeued. */
   giveBack(offset: Offset, bytes: number): void;
   /** Storage lists the message as requeued, and should no longer. */

@@ -4,8 +4,8 @@ import type { RowOrigin } from "./channel_rows.ts";
 import type { WindowEntry } from "./window.ts";
 import type { AssigningGroup, GroupAssignment } from "./log_rows.ts";
 
-/** A reader's position, which has a write of its own. */
-export type Position = Pick<RowOrigin, "flush" | "flushes">;
+/** Stores a reader's position in a write of its own. */
+export type PositionWrite = Pick<RowOrigin, "flush" | "flushes">;
 
 /** A received PUBREC that waits to be stored. `proceed` sends the PUBREL afterwards. */
 export interface Receipt {
@@ -32,7 +32,7 @@ export class RowChanges {
    * position shows that those messages were delivered. If the broker crashed before storing the
    * position, it would deliver them again.
    */
-  origins: Set<Position> | undefined;
+  origins: Set<PositionWrite> | undefined;
   /** The shared groups whose positions are written with this batch, for the same reason. */
   groups: Set<AssigningGroup> | undefined;
   acknowledged = 0;

@@ -8,7 +8,7 @@ import type { AckDrain, Flushable } from "../drain.ts";
 import { Reason } from "../refusals/reason.ts";
 import { ChannelRows, type RowOrigin } from "./channel_rows.ts";
 import { LogRows, type StoredQueue } from "./log_rows.ts";
-import { type Position, type Receipt, RowChanges } from "./row_changes.ts";
+import { type PositionWrite, type Receipt, RowChanges } from "./row_changes.ts";
 import type { Session } from "./session.ts";
 import type { WindowEntry } from "./window.ts";
 
@@ -112,7 +112,7 @@ export class RowWriter implements Flushable {
   }
 
   /** Makes the next write wait until the position of this reader is stored. */
-  storeFirst(origin: Position): void {
+  storeFirst(origin: PositionWrite): void {
     (this.changes.origins ??= new Set()).add(origin);
   }
 
@@ -249,7 +249,10 @@ export class RowWriter implements Flushable {
    * Resolves to false if the session has ended or is being replaced. In that case, the caller must
    * write nothing more for the session.
    */
-  async #storePositions(origins: ReadonlySet<Position>, priority: Priority): Promise<boolean> {
+  async #storePositions(
+    origins: ReadonlySet<PositionWrite>,
+    priority: Priority,
+  ): Promise<boolean> {
     const { lifetime } = this.session;
     const stored = await Promise.all([...origins].map(async (origin) => {
       await origin.flush?.(priority);

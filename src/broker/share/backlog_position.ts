@@ -5,7 +5,7 @@ import type { BroadcastLog } from "../broadcast/log.ts";
 import type { OwedList } from "../broadcast/owed.ts";
 import type { AckDrain, Flushable } from "../drain.ts";
 import type { LogRows } from "../session/log_rows.ts";
-import type { Position } from "../session/row_changes.ts";
+import type { PositionWrite } from "../session/row_changes.ts";
 import { NO_SESSION } from "../session/session_record.ts";
 
 export interface PositionOwner {
@@ -20,7 +20,7 @@ export interface PositionOwner {
 }
 
 /** The group's unfinished messages, except those that a persistent session has. */
-interface Queue {
+interface UnfinishedMessages {
   readonly owed: OwedList;
   readonly returned: OwedList;
   readonly lent: ReadonlyMap<Offset, unknown>;
@@ -56,7 +56,7 @@ export class BacklogPosition implements Flushable {
 
   constructor(
     private readonly owner: PositionOwner,
-    private readonly queue: Queue,
+    private readonly queue: UnfinishedMessages,
     private readonly broadcastLog: BroadcastLog,
     private readonly drain: AckDrain,
   ) {}
@@ -140,7 +140,7 @@ export class BacklogPosition implements Flushable {
    * queue the message again if the cursor were before it then, or if it were listed as requeued.
    * Returns undefined if neither can be.
    */
-  completed(offset: Offset, window: LogRows): Position | undefined {
+  completed(offset: Offset, window: LogRows): PositionWrite | undefined {
     if (this.#cursor > offset && !this.#mayBeListed(offset)) return undefined;
     return { flush: (priority) => this.#storeCompleted(offset, window, priority) };
   }

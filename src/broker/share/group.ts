@@ -16,7 +16,7 @@ import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { AckTimeout } from "./ack_timeout.ts";
 import type { AssigningGroup, LogRows } from "../session/log_rows.ts";
-import type { Position } from "../session/row_changes.ts";
+import type { PositionWrite } from "../session/row_changes.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import { admitReceiver, fitsPacket, qosOf, screen, send } from "../session/sending.ts";
 
@@ -408,7 +408,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.backlog.finished(offset);
   }
 
-  completed(offset: Offset, window: LogRows): Position | undefined {
+  completed(offset: Offset, window: LogRows): PositionWrite | undefined {
     return this.kept ? this.backlog.position.completed(offset, window) : undefined;
   }
 
