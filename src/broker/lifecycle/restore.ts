@@ -277,7 +277,9 @@ export class Restoration {
     if (this.#groups.isEmpty) return 0;
     const since = this.context.clock.monotonic() - this.#ageMs(message.timestamp);
     const listed = this.#returned.get(offset);
-    for (const group of listed ?? []) if (sent.has(group.name)) group.rowStale(offset);
+    for (const group of listed ?? []) {
+      if (sent.has(group.name)) group.backlog.position.listed(offset);
+    }
     const returned = new Set(listed?.filter(({ name }) => !sent.has(name)));
     for (const group of returned) group.backlog.restore({ offset, bytes }, since, true);
     let queued = returned.size;

@@ -49,8 +49,11 @@ export class BacklogPosition implements Flushable {
   #taken: Offset[] = [];
   /** The offsets that the write under way adds to that list, or removes from it. */
   #inWrite: readonly Offset[] = [];
-  /** The highest offset of a completed QoS 2 message. No unfinished one keeps the cursor before it. */
-  #completed: Offset = 0;
+  /**
+   * The assigned messages that must be listed, so that the cursor can pass a completed QoS 2 message.
+   * They stay listed until they are finished, since an earlier removal could undo a real requeue.
+   */
+  readonly #passed = new Set<Offset>();
   #dirty = false;
   readonly #writes = new Serial();
 
@@ -82,7 +85,7 @@ export class BacklogPosition implements Flushable {
     // The assignment will never be stored, so it no longer holds back the cursor.
     if (this.#assigned.delete(offset)) this.touch();
     this.#rows.add(offset);
-    if (this.#taken.includes(offset)) this.#taken = this.#taken.filter((each) => each !== offset);
+    this.#passed.delete(offset);
   }
 
   /**
@@ -94,19 +97,13 @@ export class BacklogPosition implements Flushable {
     this.touch();
   }
 
-  #forgetRow(offset: Offset): void {
-    if (this.#rows.delete(offset)) this.#taken.push(offset);
-  }
-
   /** The write of `window` records the member, and takes a listed message off the list. */
   assigned(offset: Offset, window: LogRows): void {
     if (!this.#rows.delete(offset)) this.#assigned.set(offset, window);
   }
 
   assignmentStored(offset: Offset): void {
-    if (!this.#assigned.delete(offset) || !this.#rows.has(offset)) return;
-    this.#forgetRow(offset);
-    this.touch();
+    this.#assigned.delete(offset);
   }
 
   /**
@@ -131,8 +128,9 @@ export class BacklogPosition implements Flushable {
   }
 
   finished(offset: Offset): void {
-    if (this.#assigned.delete(offset)) this.touch();
-    this.#forgetRow(offset);
+    if (this.#assigned.delete(offset) || this.#rows.has(offset)) this.touch();
+    this.#passed.delete(offset);
+    if (this.#rows.delete(offset)) this.#taken.push(offset);
   }
 
   /**
@@ -152,7 +150,7 @@ export class BacklogPosition implements Flushable {
   /** Writes nothing if it is enough that `window` stores the cursor with its rows. */
   async #storeCompleted(offset: Offset, window: LogRows, priority: Priority): Promise<void> {
     if (this.cursorWith(window) > offset && !this.#mayBeListed(offset)) return;
-    this.#completed = Math.max(this.#completed, offset);
+    for (const each of this.#assigned.keys()) if (each < offset) this.#passed.add(each);
     // A start can leave queued messages before one that is in flight.
     this.queue.requeueBefore(offset);
     this.touch();
@@ -221,14 +219,14 @@ export class BacklogPosition implements Flushable {
     const rowless = [
       ...this.queue.lent.keys(),
       ...this.queue.returned.values().map(({ offset }) => offset),
-      ...this.#assigned.keys().filter((offset) => offset < this.#completed),
+      ...this.#assigned.keys().filter((offset) => this.#passed.has(offset)),
     ].filter((offset) => !this.#rows.has(offset));
     if (rowless.length > 0) {
       this.#inWrite = rowless;
       const returned = rowless.map((offset) => ({ group: owner.name, offset }));
       await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
       for (const offset of rowless) {
-        if (this.#isUnfinished(offset)) this.#rows.add(offset);
+        if (this.#needsRow(offset)) this.#rows.add(offset);
         else this.#taken.push(offset);
       }
     }
@@ -254,9 +252,8 @@ export class BacklogPosition implements Flushable {
     }
   }
 
-  /** False once storage has recorded a member for the message, too. */
-  #isUnfinished(offset: Offset): boolean {
-    return this.queue.lent.has(offset) || this.#assigned.has(offset) ||
+  #needsRow(offset: Offset): boolean {
+    return this.queue.lent.has(offset) || this.#passed.has(offset) ||
       this.queue.returned.values().some((owed) => owed.offset === offset);
   }
 
@@ -264,6 +261,7 @@ export class BacklogPosition implements Flushable {
     this.#rows.clear();
     this.#taken = [];
     this.#assigned.clear();
+    this.#passed.clear();
     this.#dirty = false;
     this.drain.remove(this);
   }

@@ -133,3 +133,53 @@ withKills("that an earlier kill left in flight ahead of the queue", async (house
   await storeSession(killed, "b", again);
   assert.deepEqual(await afterKill(killed, "a"), ["first"]);
 });
+
+/** Leaves `first` with `a`, and also listed as requeued, because `b` has completed a later message. */
+async function listedInFlight(house: House): Promise<void> {
+  using writer = await house.client({ clientId: "w" });
+  using a = await member(house, "a");
+  using b = await member(house, "b");
+  await published(writer, "t", "first");
+  await publishedTwice(writer, "t", "second");
+  await a.expectPublish("t", "first");
+  await taken(b, "t", "second");
+  await nothingMore(b);
+  for (const [name, client] of Object.entries({ b, a })) {
+    client.close();
+    await house.away(name);
+  }
+  assert.equal(house.rows("SELECT * FROM share_returned").length, 1);
+}
+
+overBoth(
+  "a start schedules no write of a group whose queue is not complete yet",
+  {},
+  async (house) => {
+    await listedInFlight(house);
+    await using killed = await house.killed();
+    assert.equal(killed.broker.shares.get(GROUP)!.backlog.position.dirty, false);
+    using a = (await durable(killed, "a")).client;
+    await taken(a, "t", "first");
+    await nothingMore(a);
+    await killed.restart();
+    assert.deepEqual(killed.rows("SELECT * FROM share_returned"), []);
+  },
+  ["sqlite"],
+);
+
+overBoth("a group's timed write does not undo the requeue of a message", {}, async (house) => {
+  await listedInFlight(house);
+  // The timer fires after storage has requeued the message, and before the group hears of it.
+  const sessions = [...house.providers.values()][0].sessions();
+  const { end } = sessions;
+  sessions.end = async (...values) => {
+    sessions.end = end;
+    const outcome = await end(...values);
+    await house.time.pass(200);
+    return outcome;
+  };
+  using _replacing = await house.client({ clientId: "a" });
+  await until("the requeue", () => house.broker.shares.get(GROUP)!.backlog.length === 1);
+  await house.restart();
+  assert.deepEqual(await afterKill(house, "b"), ["first"]);
+}, ["sqlite"]);
