@@ -26,8 +26,9 @@ BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
 SYSTEMD_TESTS := $(filter tests/packaging/machine/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS) $(SYSTEMD_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
-# The tests of storage and of the protocols wait longest, so they come first.
-QUICK_TESTS := $(filter-out $(LONG_TESTS),$(filter tests/amqp/% tests/storage/% tests/wire/%,$(OWN_TESTS)))
+# The folders that take longest come first, so that none of them runs alone at the end.
+SLOWEST := server alerts wire operations bridge storage ingest amqp import cli config broker
+QUICK_TESTS := $(filter-out $(LONG_TESTS),$(foreach name,$(SLOWEST),$(filter tests/$(name)/%,$(OWN_TESTS))))
 QUICK_TESTS += $(filter-out $(LONG_TESTS) $(QUICK_TESTS),$(OWN_TESTS))
 TESTS := $(QUICK_TESTS)
 # CI and `test-release` divide these files between them.
