@@ -6,11 +6,14 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /** More files would leave one batch running alone at the end. */
-const FILES_IN_A_BATCH = 24;
+const FILES_IN_A_BATCH = 48;
 /** A file of `long_tests.txt` takes the room of this many others. */
-const WEIGHT_OF_A_LONG_FILE = 3;
+const WEIGHT_OF_A_LONG_FILE = 6;
 const LONG_FILES = Deno.readTextFileSync(new URL("../long_tests.txt", import.meta.url))
   .match(/^[%t].*/gm)!.map((pattern) => new RegExp(`^${pattern.replace("%", ".*")}$`));
+/** The quick files of these folders take only seconds in all, so they count as one folder. */
+const SMALL_FOLDERS =
+  /^tests\/(checks|compat|http|listeners|manual|mosquitto|mqtt|readers|sparkplug|topics|upgrade)\//;
 const BROKERS_IN_THE_PROCESS = ["tests/support/house.ts", "tests/broker/rig.ts"];
 const EXECUTABLE = "tests/support/broker_process.ts";
 /** A file that uses or changes the state of the whole process needs a process of its own. */
@@ -27,18 +30,26 @@ function loadedBy(path: string, found = new Set<string>()): Set<string> {
   return found;
 }
 
+function isLong(path: string): boolean {
+  return LONG_FILES.some((pattern) => pattern.test(path));
+}
+
 function mayShareAProcess(path: string): boolean {
   if (path.startsWith("tests/interop/") || PROCESS_WIDE.test(Deno.readTextFileSync(path))) {
     return false;
   }
+  if (!isLong(path) && !path.startsWith("tests/packaging/")) return true;
   const loaded = loadedBy(path);
-  // A file that only starts the executable loads little, and would keep the others waiting.
+  // A slow file that only starts the executable loads little, and would keep the others waiting.
   return BROKERS_IN_THE_PROCESS.some((broker) => loaded.has(broker)) || !loaded.has(EXECUTABLE);
 }
 
 function weightOf(batch: readonly string[]): number {
-  const long = batch.filter((path) => LONG_FILES.some((pattern) => pattern.test(path)));
-  return batch.length + long.length * (WEIGHT_OF_A_LONG_FILE - 1);
+  return batch.length + batch.filter(isLong).length * (WEIGHT_OF_A_LONG_FILE - 1);
+}
+
+function folderOf(path: string): string {
+  return SMALL_FOLDERS.test(path) && !isLong(path) ? "small" : path.split("/", 2).join("/");
 }
 
 /** Returns the files of each process, in the given order. Only files of one folder share a process. */
@@ -50,7 +61,7 @@ export function inBatches(paths: readonly string[]): string[][] {
       batches.push([path]);
       continue;
     }
-    const folder = path.split("/", 2).join("/");
+    const folder = folderOf(path);
     let batch = openByFolder.get(folder);
     if (batch === undefined || weightOf(batch) >= FILES_IN_A_BATCH) {
       batch = [];
