@@ -1,6 +1,7 @@
 /** How the headings of a CSV file are told apart. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
+import { rounds } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
 import { HALL, NOON, read } from "./dry_run.ts";
 
@@ -44,7 +45,10 @@ Deno.test("each heading is a cell of its own, whatever its brackets, unit or rep
     assert.equal(doc.temp, values[chosen]);
     assert.deepEqual(Object.values(doc).sort(), values);
   });
-  await fc.assert(property, { seed: seeded("import headings").below(2 ** 31), numRuns: 150 });
+  await fc.assert(property, {
+    seed: seeded("import headings").below(2 ** 31),
+    numRuns: rounds(50, 150),
+  });
 });
 
 Deno.test("a date goes with the time of day that has its brackets", async () => {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { ImportStopped } from "../../src/import/reading.ts";
+import { rounds } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
 import { BERLIN, HALL, NOON, read, timed } from "./dry_run.ts";
 
@@ -269,6 +270,9 @@ Deno.test("every cell of a generated file is stored or reported", async () => {
     const counts = [...said.matchAll(/not stored: (\d+)/g)].map(([, count]) => Number(count));
     assert.ok(missing <= counts.reduce((sum, count) => sum + count, 0), said);
   });
-  await fc.assert(property, { seed: seeded("import cells").below(2 ** 31), numRuns: 300 });
+  await fc.assert(property, {
+    seed: seeded("import cells").below(2 ** 31),
+    numRuns: rounds(160, 300),
+  });
   assert.ok(imported > 100, `only ${imported} files were imported`);
 });

@@ -12,6 +12,7 @@ import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { rollupState } from "../../src/storage/sqlite/tables/rollup_rows.ts";
 import { userObjects } from "../../src/storage/sqlite/tables/user_objects.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
+import { rounds } from "../support/campaign.ts";
 import { openDatabase } from "../support/database.ts";
 import {
   assertLateRowsAreRepaired,
@@ -26,7 +27,7 @@ import {
 
 Deno.test("the mean over time is the direct sum, from rows and from a rollup", async () => {
   await using house = await openProvider({ ingest: [PLUGS] });
-  await assertMeansAreDirectSums(house.provider, 60);
+  await assertMeansAreDirectSums(house.provider, rounds(25, 60));
 });
 
 Deno.test("a late row's bucket gets its mean again, while it has its rows", async () => {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { AppendChannel } from "../../../src/broker/channels/append/channel.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
+import { rounds } from "../../support/campaign.ts";
 import { Random } from "../../support/random.ts";
 import { CoreRig, linkOf, quiet, text } from "../rig.ts";
 
@@ -63,7 +64,7 @@ Deno.test("a record told of early is delivered after the one stored before it", 
 
 Deno.test("whatever the order of telling, each record comes once and in the order of storage", async () => {
   const random = new Random(2_501);
-  for (let round = 0; round < 200; round++) {
+  for (let round = 0; round < rounds(50, 200); round++) {
     const { session, stored } = await rigOf();
     const waiting: (() => void)[] = [];
     const expected: string[] = [];

@@ -8,6 +8,7 @@ import { descriptionIn } from "../../../src/operations/devices/announced/meaning
 import { readTasmota } from "../../../src/operations/devices/announced/tasmota.ts";
 import { readDeviceList } from "../../../src/operations/devices/announced/zigbee2mqtt.ts";
 import { atOnce } from "../../../src/platform/async/steps.ts";
+import { rounds } from "../../support/campaign.ts";
 import { FirstHour } from "../../support/first_hour.ts";
 import { InProcessServer, MINUTE, rulesOf, SECOND } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
@@ -334,7 +335,7 @@ Deno.test("no announcement makes a reader throw", () => {
         for (const value of values) assert.ok(descriptionIn(value).name!.length <= 200);
       }
     }),
-    { seed: 20270105, numRuns: 400 },
+    { seed: 20270105, numRuns: rounds(150, 400) },
   );
 });
 
