@@ -45,6 +45,11 @@ TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
 # Only the source has types, and `check` checks them.
 TEST := test --allow-all --cached-only --no-check
 SIDE_BY_SIDE = $(DENO) run --allow-all --cached-only tests/side_by_side.ts $(TEST)
+# Syncs cost time, so a plain `make test` keeps most databases on a memory disk with 2 GB free.
+# With TESTS, and in CI, the same tests run on a real disk.
+MEMORY_DISK = $(shell test -w /dev/shm && df -Pk /dev/shm | awk '$$4 + 0 > 2000000 { print $$6 }')
+IN_MEMORY = $(if $(filter file/dev/shm,$(origin TESTS)$(MEMORY_DISK)),\
+	export SAGUIN_TEST_DIR=$$(mktemp -d /dev/shm/saguin-XXXXXX); trap 'rm -rf "$$SAGUIN_TEST_DIR"' EXIT;)
 SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
 BENCH = $(DENO) run --allow-all --cached-only --v8-flags=--expose-gc
 
@@ -90,7 +95,7 @@ help:
 	@printf '\n%s\n' 'tests/README.md has the other tests, and packaging/release.mk the packages and releases.'
 
 test: bin/saguin
-	@$(SIDE_BY_SIDE) $(TESTS)
+	@$(IN_MEMORY) $(SIDE_BY_SIDE) $(TESTS)
 
 test-long: bin/saguin
 	@$(SIDE_BY_SIDE) $(LONG_TESTS)

@@ -9,7 +9,6 @@
  * await house.time.pass(60_000);
  * ```
  */
-import { fileURLToPath } from "node:url";
 import type { Amqp } from "../../src/amqp/amqp.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { Counters } from "../../src/broker/diagnostics/counters.ts";
@@ -31,11 +30,10 @@ import { Faults } from "./faults.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
 import { storageThread } from "./storage_threads.ts";
 import { StoreActivity } from "./store_activity.ts";
+import { testFolder } from "./test_folder.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
 import { openDatabase } from "./database.ts";
-
-const RUN = fileURLToPath(new URL("../../run/tests/", import.meta.url));
 
 type ProviderKind = "memory" | "sqlite";
 
@@ -77,8 +75,7 @@ export class House implements AsyncDisposable {
 
   /** Opens a broker on fresh files. What `config` leaves out is the least that loads. */
   static async open(config: HouseOptions = {}): Promise<House> {
-    Deno.mkdirSync(RUN, { recursive: true });
-    const house = new House(config, Deno.makeTempDirSync({ dir: RUN }));
+    const house = new House(config, testFolder());
     await house.#start();
     return house;
   }
@@ -241,7 +238,7 @@ export class House implements AsyncDisposable {
   }
 
   async #onCopy(journalMode: string, downtimeMs: number): Promise<House> {
-    const directory = Deno.makeTempDirSync({ dir: RUN });
+    const directory = testFolder();
     const database = openDatabase(this.#database, { readOnly: true });
     database.exec(`VACUUM INTO '${directory}/broker.db'`);
     database.close();

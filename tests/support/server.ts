@@ -31,12 +31,13 @@ import { findFormerChannels } from "../../src/server/warnings/former_channels.ts
 import type { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
-import { type BrokerOptions, configurationText, temporaryPlace } from "./broker_process.ts";
+import { type BrokerOptions, configurationText, type Place } from "./broker_process.ts";
 import { openDatabase } from "./database.ts";
 import { ask, basic } from "./http.ts";
 import type { PublishOptions } from "./mqtt_bytes.ts";
 import { freePort } from "./ports.ts";
 import { spawn } from "./same_thread.ts";
+import { testFolder } from "./test_folder.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
 
@@ -56,10 +57,15 @@ export interface ServerOptions extends BrokerOptions {
 /** A payload that is neither text nor bytes is sent as JSON. */
 export type Sent = readonly [topic: string, payload: unknown, more?: Partial<PublishOptions>];
 
+function newPlace(): Place {
+  const directory = testFolder();
+  return { directory, port: freePort(), database: `${directory}/broker.db` };
+}
+
 export class InProcessServer implements AsyncDisposable {
   readonly time = new ManualTime();
   readonly log = new RecordingLog();
-  readonly place = temporaryPlace();
+  readonly place = newPlace();
   readonly file = `${this.place.directory}/saguin.yaml`;
   readonly operationsPort = freePort();
   broker!: Broker;

@@ -3,6 +3,7 @@ import { LogfmtLog } from "../../../src/platform/log/log.ts";
 import { HeapTimers } from "../../../src/platform/time/timers.ts";
 import { SqliteProvider } from "../../../src/storage/sqlite/provider.ts";
 import { storageThread } from "../../support/storage_threads.ts";
+import { testFolder } from "../../support/test_folder.ts";
 import { type Bound, type Opened, STORES, type Subject } from "./subject.ts";
 
 function discard(): void {}
@@ -12,7 +13,7 @@ function thrown(error: unknown): void {
 }
 
 async function openSqlite(readConnections: number, bound?: Bound): Promise<Opened> {
-  const directory = await Deno.makeTempDir({ prefix: "saguin-conformance-" });
+  const directory = testFolder();
   const timers = new HeapTimers(systemClock, thrown);
   const make = () =>
     new SqliteProvider({

@@ -111,7 +111,7 @@ export async function inTempDir(
   }
 }
 
-/** On real storage: a temporary directory in memory would measure and prove less. */
+/** Only `make test` names a directory in memory, since real storage measures and proves more. */
 function temporaryDirectory(): string {
   return Deno.env.get("SAGUIN_TEST_DIR") ?? "/var/tmp";
 }
