@@ -27,7 +27,7 @@ SYSTEMD_TESTS := $(filter tests/packaging/machine/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS) $(SYSTEMD_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
 # The folders that take longest come first, so that none of them runs alone at the end.
-SLOWEST := server alerts wire operations bridge storage ingest amqp import cli config broker
+SLOWEST := server alerts wire bridge operations storage ingest amqp import cli config broker
 QUICK_TESTS := $(filter-out $(LONG_TESTS),$(foreach name,$(SLOWEST),$(filter tests/$(name)/%,$(OWN_TESTS))))
 QUICK_TESTS += $(filter-out $(LONG_TESTS) $(QUICK_TESTS),$(OWN_TESTS))
 TESTS := $(QUICK_TESTS)
@@ -48,8 +48,10 @@ SIDE_BY_SIDE = $(DENO) run --allow-all --cached-only tests/side_by_side.ts $(TES
 # Syncs cost time, so a plain `make test` keeps most databases on a memory disk with 2 GB free.
 # With TESTS, and in CI, the same tests run on a real disk.
 MEMORY_DISK = $(shell test -w /dev/shm && df -Pk /dev/shm | awk '$$4 + 0 > 2000000 { print $$6 }')
-IN_MEMORY = $(if $(filter file/dev/shm,$(origin TESTS)$(MEMORY_DISK)),\
+IN_MEMORY = $(if $(filter /dev/shm,$(MEMORY_DISK)),\
 	export SAGUIN_TEST_DIR=$$(mktemp -d /dev/shm/saguin-XXXXXX); trap 'rm -rf "$$SAGUIN_TEST_DIR"' EXIT;)
+# The quick tests wait more than they compute, so six lanes would leave two cores partly idle.
+IF_PLAIN = $(if $(filter file,$(origin TESTS)),$(IN_MEMORY) SAGUIN_LANES=$${SAGUIN_LANES:-9})
 SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
 BENCH = $(DENO) run --allow-all --cached-only --v8-flags=--expose-gc
 
@@ -95,7 +97,7 @@ help:
 	@printf '\n%s\n' 'tests/README.md has the other tests, and packaging/release.mk the packages and releases.'
 
 test: bin/saguin
-	@$(IN_MEMORY) $(SIDE_BY_SIDE) $(TESTS)
+	@$(IF_PLAIN) $(SIDE_BY_SIDE) $(TESTS)
 
 test-long: bin/saguin
 	@$(SIDE_BY_SIDE) $(LONG_TESTS)

@@ -6,9 +6,12 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 /** More files would leave one batch running alone at the end. */
-const FILES_IN_A_BATCH = 48;
+const FILES_IN_A_BATCH = 36;
 /** A file of `long_tests.txt` takes the room of this many others. */
-const WEIGHT_OF_A_LONG_FILE = 6;
+const WEIGHT_OF_A_LONG_FILE = 5;
+/** So does a quick file with a broker on sockets, since each step of its clock waits in real time. */
+const WEIGHT_OF_A_BROKER_FILE = 2;
+const BROKERS_ON_SOCKETS = ["tests/support/house.ts", "tests/support/server.ts"];
 const LONG_FILES = Deno.readTextFileSync(new URL("../long_tests.txt", import.meta.url))
   .match(/^[%t].*/gm)!.map((pattern) => new RegExp(`^${pattern.replace("%", ".*")}$`));
 /** The quick files of these folders take only seconds in all, so they count as one folder. */
@@ -44,8 +47,10 @@ function mayShareAProcess(path: string): boolean {
   return BROKERS_IN_THE_PROCESS.some((broker) => loaded.has(broker)) || !loaded.has(EXECUTABLE);
 }
 
-function weightOf(batch: readonly string[]): number {
-  return batch.length + batch.filter(isLong).length * (WEIGHT_OF_A_LONG_FILE - 1);
+function weightOf(path: string): number {
+  if (isLong(path)) return WEIGHT_OF_A_LONG_FILE;
+  const loaded = loadedBy(path);
+  return BROKERS_ON_SOCKETS.some((broker) => loaded.has(broker)) ? WEIGHT_OF_A_BROKER_FILE : 1;
 }
 
 function folderOf(path: string): string {
@@ -55,7 +60,7 @@ function folderOf(path: string): string {
 /** Returns the files of each process, in the given order. Only files of one folder share a process. */
 export function inBatches(paths: readonly string[]): string[][] {
   const batches: string[][] = [];
-  const openByFolder = new Map<string, string[]>();
+  const openByFolder = new Map<string, { files: string[]; weight: number }>();
   for (const path of paths) {
     if (!mayShareAProcess(path)) {
       batches.push([path]);
@@ -63,12 +68,13 @@ export function inBatches(paths: readonly string[]): string[][] {
     }
     const folder = folderOf(path);
     let batch = openByFolder.get(folder);
-    if (batch === undefined || weightOf(batch) >= FILES_IN_A_BATCH) {
-      batch = [];
+    if (batch === undefined || batch.weight >= FILES_IN_A_BATCH) {
+      batch = { files: [], weight: 0 };
       openByFolder.set(folder, batch);
-      batches.push(batch);
+      batches.push(batch.files);
     }
-    batch.push(path);
+    batch.files.push(path);
+    batch.weight += weightOf(path);
   }
   return batches;
 }
