@@ -13,6 +13,8 @@ export const TODAY = fileURLToPath(new URL("../../", import.meta.url));
 const REWRITTEN_HELPERS = [
   ["interop/page_clicks.mjs", "51e334b9", "It has the driver's click."],
   ["interop/page_driver.mjs", "5f65a031", "It opens a view's tab before it clicks the view."],
+  ["support/house.ts", "15fca94f", "It also starts on a backup, and its folder may be in memory."],
+  ["support/server.ts", "79bdfe19", "Its folder may be in memory."],
   ["upgrade/contents.ts", "13fc8461", "It lists a further release."],
 ];
 
