@@ -27,7 +27,7 @@ SYSTEMD_TESTS := $(filter tests/packaging/machine/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS) $(SYSTEMD_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
 # The folders that take longest come first, so that none of them runs alone at the end.
-SLOWEST := server alerts wire bridge operations storage ingest amqp import cli config broker
+SLOWEST := storage server alerts operations wire bridge ingest amqp import cli config broker
 QUICK_TESTS := $(filter-out $(LONG_TESTS),$(foreach name,$(SLOWEST),$(filter tests/$(name)/%,$(OWN_TESTS))))
 QUICK_TESTS += $(filter-out $(LONG_TESTS) $(QUICK_TESTS),$(OWN_TESTS))
 TESTS := $(QUICK_TESTS)
