@@ -1,6 +1,5 @@
 /** JetStream over the protocol of NATS itself, which pipelines where its MQTT port does not. */
 import { Buffer } from "node:buffer";
-import { median } from "../support/measure.ts";
 
 const PUBLISH_BYTES = 128;
 
@@ -103,29 +102,6 @@ export class JetStream implements Disposable {
   [Symbol.dispose](): void {
     this.socket.close();
   }
-}
-
-export type Load = Record<"connections" | "window" | "warmup" | "measure", number>;
-
-/** Answers a second, and the microseconds between two of them, which a lone publisher waits. */
-export async function loadJetStream(port: number, { connections, window, warmup, measure }: Load) {
-  const from = performance.now() + warmup;
-  const waits: number[] = [];
-  let answered = 0;
-  let last = from;
-  await Promise.all(Array.from({ length: connections }, async () => {
-    using client = await JetStream.open(port);
-    await client.publish(window, (count) => {
-      const now = performance.now();
-      if (now < from) return true;
-      answered += count;
-      waits.push(now - last);
-      last = now;
-      return now < from + measure;
-    });
-  }));
-  await JetStream.stream(port, "PURGE");
-  return { rate: answered / (last - from) * 1000, p50: median(waits) * 1000 };
 }
 
 /** Jobs a second, while a producer refills the queue as that of support/workers.ts does. */

@@ -4,13 +4,14 @@
  */
 import { sleep } from "../../tests/support/wait.ts";
 import { WireClient } from "../../tests/support/wire.ts";
-import { load, type Restartable } from "../support/brokers.ts";
+import type { Restartable } from "../support/brokers.ts";
 import { BenchClient } from "../support/client.ts";
 import { alternating, median } from "../support/measure.ts";
 import { PublishRing } from "../support/packets.ts";
-import { JetStream, type Load, loadJetStream } from "./jetstream.ts";
+import { type Generated, Generator, type Load } from "./generator.ts";
+import { JetStream } from "./jetstream.ts";
 import type { Peers } from "./contenders.ts";
-import { LOADS, type Plan, type Storing } from "./report.ts";
+import { figure, LOADS, type Plan, type Storing } from "./report.ts";
 
 const BEFORE_KILL = 500;
 /** After this silence a resumed session has all that it will get. */
@@ -19,17 +20,20 @@ const PUBLISH = 3, PUBACK = 4;
 
 interface Subject {
   readonly name: string;
-  run(load: Load): Promise<{ rate: number; p50?: number }>;
+  run(load: Load): Promise<Generated>;
   keptOverKill(): Promise<number>;
 }
 
 export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
-  const ours = [peers.committed, peers.synced, peers.largePages].map((broker) =>
-    overMqtt(broker, false)
-  );
-  const mosquittos = peers.mosquittos.map((broker) => overMqtt(broker, false));
-  const all = [...ours, ...mosquittos, await overNats(peers), overMqtt(peers.nats, true)];
-  if (peers.rabbit !== undefined) all.push(overMqtt(peers.rabbit, true));
+  using generator = await Generator.compile();
+  const mqtt = (owing: boolean) => (broker: Restartable) => overMqtt(generator, broker, owing);
+  const ours = [peers.committed, peers.synced, peers.largePages].map(mqtt(false));
+  const all = [
+    ...ours,
+    ...peers.mosquittos.map(mqtt(false)),
+    await overNats(generator, peers),
+    ...[peers.nats, ...peers.rabbit === undefined ? [] : [peers.rabbit]].map(mqtt(true)),
+  ];
   const kept = await alternating(1, all, (each) => each.keptOverKill());
 
   const timed = ({ connections, window }: typeof LOADS[number], ms: number) => (each: Subject) =>
@@ -43,6 +47,10 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
   const single = await measured(all, timed(one, 700), timed(one, 2_500));
   // What runs once a commit is compiled only after some ten thousand of them.
   const lone = await measured(all, timed(awaiting, 700), timed(awaiting, 2_500));
+  const shares = [heavy, single, lone].map((runs) =>
+    Math.max(...runs.map((each) => median(each.map(({ generatorCpu }) => generatorCpu))))
+  );
+  console.error(`The generator took at most ${shares.map(figure).join(", ")} of a core.`);
 
   return all.map((each, i): Storing => ({
     name: each.name,
@@ -50,17 +58,17 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
     acknowledged: BEFORE_KILL,
     kept: kept[i][0],
     rates: [heavy, single, lone].map((runs) => median(runs[i].map(({ rate }) => rate))),
-    loneMs: median(lone[i].map(({ p50 }) => p50! / 1000)),
+    loneMs: median(lone[i].map(({ p50 }) => p50 / 1000)),
   }));
 }
 
 /** @param owing the broker stores only what it owes to a session */
-function overMqtt(broker: Restartable, owing: boolean): Subject {
+function overMqtt(generator: Generator, broker: Restartable, owing: boolean): Subject {
   return {
     name: broker.name,
     async run(options) {
       await using _ = owing ? await absentSubscriber(broker.port) : undefined;
-      return await load(broker, "load.ts", { ...options, level: 4 });
+      return await generator.run("mqtt", broker.port, options);
     },
     async keptOverKill() {
       await using _ = await absentSubscriber(broker.port);
@@ -78,11 +86,15 @@ function overMqtt(broker: Restartable, owing: boolean): Subject {
   };
 }
 
-async function overNats({ nats, natsPort }: Peers): Promise<Subject> {
+async function overNats(generator: Generator, { nats, natsPort }: Peers): Promise<Subject> {
   await JetStream.stream(natsPort, "CREATE");
   return {
     name: nats.name.replace("MQTT", "own protocol"),
-    run: (options) => loadJetStream(natsPort, options),
+    async run(options) {
+      const figures = await generator.run("nats", natsPort, options);
+      await JetStream.stream(natsPort, "PURGE");
+      return figures;
+    },
     async keptOverKill() {
       using client = await JetStream.open(natsPort);
       await client.publish(BEFORE_KILL, () => false);

@@ -21,9 +21,11 @@ export function readmeFigures(
   ];
   const table = markdown(
     ["Acknowledged messages a second", ...LOAD_NAMES, "Kept after `kill -9`"],
-    brokers.map(({ name, rates, kept, acknowledged }) => [
+    brokers.map(({ name, rates, kept, acknowledged }, place) => [
       name,
-      ...rates.map(rounded),
+      ...rates.map((rate, i) =>
+        rounded(rate) + (place === 0 ? "" : ` (${figure(storing[0].rates[i] / rate)})`)
+      ),
       `${kept} of ${acknowledged}`,
     ]),
   );
@@ -39,7 +41,7 @@ export function readmeFigures(
   const [idle, mosquitto, house] = [ours, theirs, row(HOUSE_MEMORY).ours].map(whole);
   return `${table}
 
-There, saguin stores every message in an \`append\` channel before it answers, and no subscriber is connected.
+In brackets stands saguin's rate divided by that one. saguin stores every message in an \`append\` channel before it answers, and no subscriber is connected.
 
 On an ordinary day, 200 devices together send 50 messages a second to one durable subscriber, which acknowledges at once. On ordinary topics,
 saguin [awaits that instead of storing the message](rfcs/manual/sd-card.md#qos-1-messages-on-ordinary-topics). A channel stores them all.
