@@ -1,5 +1,6 @@
 /** Bundles the program into a directory of JavaScript that needs no cache, lock file or network. */
 import { basename } from "node:path/posix";
+import { brotliCompressSync } from "node:zlib";
 import { WHOLE_WORKER } from "../src/platform/worker_script.ts";
 import type { BuildKind } from "../src/version.ts";
 import { output } from "./command.ts";
@@ -84,6 +85,8 @@ export async function bundle(
   const version = `${stage}/src/version.ts`;
   Deno.writeTextFileSync(version, stamped(Deno.readTextFileSync(version), kind, revision));
   Deno.writeTextFileSync(`${stage}/src/notices.ts`, noticesModule(notices));
+  const page = `${stage}/src/operations/page`;
+  Deno.writeTextFileSync(`${page}/html.ts`, pageModule(Deno.readFileSync(`${page}/bundle.html`)));
   await output(Deno.execPath(), [
     ...BUNDLE,
     "--code-splitting",
@@ -176,6 +179,13 @@ function replaced(source: string, line: RegExp, value: string): string {
 export function noticesModule(notices: string): string {
   const encoded = new TextEncoder().encode(notices).toBase64();
   return `export const NOTICES = new TextDecoder().decode(Uint8Array.fromBase64("${encoded}"));\n`;
+}
+
+/** Returns the text that replaces src/operations/page/html.ts in a build. */
+function pageModule(html: Uint8Array): string {
+  const packed = `Uint8Array.fromBase64("${brotliCompressSync(html).toString("base64")}")`;
+  return 'import { brotliDecompressSync } from "node:zlib";\n' +
+    `export const HTML = new TextDecoder().decode(brotliDecompressSync(${packed}));\n`;
 }
 
 export function removeTree(path: string): void {

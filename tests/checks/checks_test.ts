@@ -69,6 +69,7 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [loading, LOW, '\nimport {\n  a,\n} from "../../http/a.ts";', "loads src/http/a.ts"],
   [loading, LOW, '\nexport * from "jose";', "loads jose"],
   [loading, "worker.ts", 'import "node:fs";', "loads node:fs into every storage thread"],
+  [loading, "src/server/start.ts", 'import "node:zlib";', "into every broker"],
   [loading, "src/cli/main.ts", 'await import("./new.ts");', "add it to IMPORTED_AT_START"],
   [loading, LOW, 'await import("./route.ts");', "has the name of a module in IMPORTED_AT_START"],
   [

@@ -42,6 +42,14 @@ const OPTIONAL = [
   "src/storage/sqlite/provider.ts",
 ];
 
+const PLAIN_BROKER = [
+  "main.ts",
+  "src/server/start.ts",
+  "src/server/services/operations.ts",
+  "src/storage/sqlite/provider.ts",
+];
+const LATE = ["node:tls", "node:zlib"];
+
 const STORAGE_THREAD = ["worker.ts", "src/storage/sqlite/workers/worker.ts"];
 
 /** Each of these costs every thread that loads it more than a megabyte. */
@@ -54,6 +62,7 @@ const SOURCE = /^(main\.ts|worker\.ts|src\/)/;
 export const loading: Check = (tree) => [
   ...loadedEarly(tree, ENTRIES, OPTIONAL, "even if it is not configured; use import()"),
   ...loadedEarly(tree, STORAGE_THREAD, HEAVY, "into every storage thread"),
+  ...loadedEarly(tree, PLAIN_BROKER, LATE, "into every broker; use src/platform/late_modules.ts"),
   ...unlisted(tree),
 ];
 

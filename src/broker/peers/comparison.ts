@@ -10,7 +10,7 @@
  * is the query's id, and the second byte is 1 if another part follows.
  */
 import { createHash } from "node:crypto";
-import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { zlib } from "../../platform/late_modules.ts";
 import type { Headers, Message, PublishProperties, QoS } from "../../storage/record.ts";
 import { crc32c } from "../../storage/hashes/crc32c.ts";
 import type { ValueKind } from "./values.ts";
@@ -147,10 +147,10 @@ export function addToSums(sums: Uint32Array, topic: string, { payload }: Message
 }
 
 export function deflatedJson(value: unknown): Uint8Array {
-  return deflateRawSync(JSON.stringify(value));
+  return zlib().deflateRawSync(JSON.stringify(value));
 }
 
 /** @throws Error if the bytes are not deflated JSON of at most `mostBytes` */
 export function inflatedJson(bytes: Uint8Array, mostBytes: number): unknown {
-  return JSON.parse(inflateRawSync(bytes, { maxOutputLength: mostBytes }).toString());
+  return JSON.parse(zlib().inflateRawSync(bytes, { maxOutputLength: mostBytes }).toString());
 }

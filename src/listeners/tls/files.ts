@@ -1,5 +1,6 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { createSecureContext, type SecureContextOptions } from "node:tls";
+import type { SecureContextOptions } from "node:tls";
+import { nodeTls } from "../../platform/late_modules.ts";
 import type { Configuration, TlsConfiguration } from "../../config/configuration.ts";
 import type { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
@@ -217,7 +218,7 @@ export class TlsFiles {
     };
     try {
       // Try it now, because a reload makes the same call at a point where it must not fail.
-      createSecureContext(material.context);
+      nodeTls().createSecureContext(material.context);
       this.material = material;
     } catch (error) {
       this.#fault("cert_file", tls.certFile, `cannot be served: ${errorText(error)}`);

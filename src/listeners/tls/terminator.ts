@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { EventEmitter } from "node:events";
-import { createServer, type Server, TLSSocket } from "node:tls";
+import type { Server, TLSSocket } from "node:tls";
+import { nodeTls } from "../../platform/late_modules.ts";
 import { Reason, type ReasonCode } from "../../broker/refusals/reason.ts";
 import type { TlsConfiguration } from "../../config/configuration.ts";
 import { errorText } from "../../platform/log/log.ts";
@@ -51,7 +52,7 @@ export class TlsTerminator {
 
   constructor(private readonly tls: TlsConfiguration, material: TlsMaterial) {
     this.trust = material.trust;
-    this.#server = createServer({
+    this.#server = nodeTls().createServer({
       ...material.context,
       requestCert: tls.clientCaFile !== undefined,
       rejectUnauthorized: tls.requireCertificate,
@@ -189,7 +190,7 @@ interface StartingSocket {
  * changes, Deno refuses the few valid chains that it cannot judge.
  */
 function beginHandshake(server: Server, below: LinkDuplex): void {
-  const prototype = TLSSocket.prototype as unknown as StartingSocket;
+  const prototype = nodeTls().TLSSocket.prototype as unknown as StartingSocket;
   const start = prototype._start;
   prototype._start = function (this: StartingSocket) {
     start.call(this);

@@ -1,4 +1,4 @@
-import { inflateRawSync } from "node:zlib";
+import { zlib } from "../../platform/late_modules.ts";
 import { headersOf, type RelayLabels } from "../../broker/peers/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import { errorText } from "../../platform/log/log.ts";
@@ -85,7 +85,7 @@ export class BatchReader implements NestedPackets {
     const maxOutputLength = Math.min(MOST_UNPACKED_BYTES, this.largest);
     try {
       // The copy frees zlib's larger buffer, which each payload would otherwise keep in memory.
-      this.#readFrom(new Uint8Array(inflateRawSync(reader.rest(), { maxOutputLength })));
+      this.#readFrom(new Uint8Array(zlib().inflateRawSync(reader.rest(), { maxOutputLength })));
     } catch (error) {
       this.#fail(`does not unpack into at most ${maxOutputLength} bytes: ${errorText(error)}`);
     }

@@ -1,4 +1,4 @@
-import { deflateRawSync } from "node:zlib";
+import { zlib } from "../../platform/late_modules.ts";
 import type { RelayLabels } from "../../broker/peers/relays.ts";
 import type { BorrowedDelivery } from "../../broker/session/link.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
@@ -158,7 +158,9 @@ export class BatchWriter {
     const records = this.#records.take();
     if (records === undefined) return;
     this.packets.beforePacket = undefined;
-    const deflated = records.length < LEAST_DEFLATED_BYTES ? records : deflateRawSync(records);
+    const deflated = records.length < LEAST_DEFLATED_BYTES
+      ? records
+      : zlib().deflateRawSync(records);
     const body = deflated.length < records.length ? deflated : records;
     const randoms = Uint8Array.fromHex(this.#randoms);
     const ids = randoms.length / RANDOM_ID_BYTES;

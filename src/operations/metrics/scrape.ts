@@ -1,4 +1,4 @@
-import { createGzip } from "node:zlib";
+import { zlib } from "../../platform/late_modules.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
@@ -96,7 +96,7 @@ function joined(pieces: readonly Uint8Array[]): Uint8Array {
  * between them.
  */
 async function zipped(body: Uint8Array, pace: Pace): Promise<Uint8Array> {
-  const stream = createGzip();
+  const stream = zlib().createGzip();
   const pieces: Uint8Array[] = [];
   stream.on("data", (piece: Uint8Array) => pieces.push(piece));
   const ended = new Promise<void>((resolve, reject) => {

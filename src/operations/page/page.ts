@@ -5,11 +5,11 @@
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import type { HttpResponse } from "../../listeners/http/message.ts";
-import html from "./bundle.html" with { type: "text" };
+import { HTML } from "./html.ts";
 
 /** The response can be reused for every request, because the page loads its data separately. */
 export function pageResponse(): HttpResponse {
-  const body = new TextEncoder().encode(html);
+  const body = new TextEncoder().encode(HTML);
   return {
     status: 200,
     contentType: "text/html; charset=utf-8",
@@ -35,7 +35,7 @@ export function pageResponse(): HttpResponse {
 }
 
 function digestOf(tag: string): string {
-  const start = html.indexOf(">", html.indexOf(`<${tag}`)) + 1;
-  const text = html.slice(start, html.indexOf(`</${tag}>`));
+  const start = HTML.indexOf(">", HTML.indexOf(`<${tag}`)) + 1;
+  const text = HTML.slice(start, HTML.indexOf(`</${tag}>`));
   return createHash("sha256").update(text).digest("base64");
 }

@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { isIP } from "node:net";
-import { checkServerIdentity, type PeerCertificate } from "node:tls";
+import type { PeerCertificate } from "node:tls";
+import { nodeTls } from "../late_modules.ts";
 import { isInSubnet } from "../subnet.ts";
 import { type Certificate, NAME_KIND } from "./certificate.ts";
 
@@ -27,7 +28,8 @@ export function hostMismatch(certificate: Certificate, host: string): string | u
  * `checkServerIdentity` gets just this one name, so that Deno never has to parse a list of names.
  */
 function matchesHostName(name: string, host: string): boolean {
-  return checkServerIdentity(host, { subject: { CN: name } } as PeerCertificate) === undefined;
+  const certificate = { subject: { CN: name } } as PeerCertificate;
+  return nodeTls().checkServerIdentity(host, certificate) === undefined;
 }
 
 export function addressText(bytes: Buffer): string {

@@ -1,5 +1,5 @@
 /** The notes about tables, their imports and their alerts. */
-import { inflateRawSync } from "node:zlib";
+import { zlib } from "../../platform/late_modules.ts";
 import { ALERT_NOTES, EDITS_NOTES, TABLE_WILL_NOTES, UNDATED_ROW_NOTES } from "./rows.ts";
 import { noteKind } from "./kind.ts";
 import {
@@ -154,7 +154,7 @@ export const SPARKPLUG_BIRTH = noteKind({
   store: BIRTHS,
   topics: /^birth\//,
   shape: metrics,
-  unpack: (payload) => inflateRawSync(payload),
+  unpack: (payload) => zlib().inflateRawSync(payload),
   problem: "critical",
   effect: "the device's aliases are unknown until its next birth",
 });
