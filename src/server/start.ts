@@ -1,5 +1,6 @@
 import type { Credentials } from "../auth/credentials.ts";
 import { Broker } from "../broker/broker.ts";
+import { compactAfterStart } from "../platform/memory/after_start.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
@@ -157,6 +158,7 @@ export async function startBroker(
     );
     stop.progress = () => stopProgress(providers);
     stop.running();
+    compactAfterStart(timers);
     if (!settings.complete || operations?.token !== undefined) {
       (await import("./banner.ts")).printBanner(broker, reloads.inForce, services.addresses);
     }

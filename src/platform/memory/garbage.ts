@@ -13,16 +13,24 @@ const THREAD_WAIT_MS = 1_000;
 /** One function for each lasting worker thread, which resolves when it has collected. */
 export const threadCollectors = new Set<() => Promise<unknown>>();
 
+type Collect = (how?: { type: "major"; execution: "sync"; flavor: "last-resort" }) => void;
+
 /** The function is global because packaging/run_flags has `--expose-gc`. */
-let collect = (globalThis as { gc?: () => void }).gc;
+let collect = (globalThis as { gc?: Collect }).gc;
 
 export function collectGarbage(): void {
   collect ??= collectorWithoutTheFlag();
   collect();
 }
 
+/** Also shrinks the young generation, and returns the free pages to the operating system. */
+export function compactHeap(): void {
+  collect ??= collectorWithoutTheFlag();
+  collect({ type: "major", execution: "sync", flavor: "last-resort" });
+}
+
 /** An import of `node:vm` would delay the start of every thread, so it is loaded only here. */
-function collectorWithoutTheFlag(): () => void {
+function collectorWithoutTheFlag(): Collect {
   // V8 adds the function `gc` only to contexts that are created after the flag is set.
   setFlagsFromString("--expose-gc");
   return globalThis.process.getBuiltinModule("node:vm").runInNewContext("gc");
