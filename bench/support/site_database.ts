@@ -87,8 +87,9 @@ function fillRollups(database: DatabaseSync): void {
     const { of, every, time_zone, values } = JSON.parse(`${definition}`);
     const buckets = new Buckets(every, new Zone(time_zone));
     const figures = values.map(() => "count(*), 9.5, 0.5, 1.5, 0.5, ?1, 1.5, ?1");
+    const held = values.map(() => "1.5");
     const insert = database.prepare(
-      `INSERT INTO ${name} SELECT NULL, ?1, device, ${figures} FROM ${of}
+      `INSERT INTO ${name} SELECT NULL, ?1, device, ${figures}, ${held} FROM ${of}
        WHERE _received_at >= ?1 AND _received_at < ?2 GROUP BY _topic`,
     );
     const { at } = database.prepare(`SELECT min(_received_at) AS at FROM ${of}`).get()!;
