@@ -202,7 +202,7 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   await second.broker!.end();
   await centre.type(
     "mosquitto_pub -h localhost -p 8883 --cafile /etc/saguin/ca.pem -i gw-north -u gw-north " +
-      `-P $(cat ${second.root}/centre.secret) -q 1 -t sites/gw-north/alerts/leak -r -m wet`,
+      `-P $(cat "${second.root}/centre.secret") -q 1 -t sites/gw-north/alerts/leak -r -m wet`,
   );
   assert.equal(await firstAlert("-T '$SYS/#'"), "sites/gw-north/alerts/leak wet\n");
   const cleared = await centre.type(steps("Clear the alerts of an old card")[0]);
