@@ -30,6 +30,8 @@ export interface ByteLink {
   readonly arriving?: number;
   /** True after `close`. Only the link of a socket has it. */
   readonly closed?: boolean;
+  /** Tells the peer of the end and briefly awaits its answer, if the link has such a handshake. */
+  farewell?(): Promise<void>;
   /** Pending reads return null and pending writes reject. It is safe to call more than once. */
   close(): void;
 }

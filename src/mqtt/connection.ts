@@ -601,7 +601,10 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       const session = this.#session;
       this.#depart(session).catch((error) => this.#disconnectFailed(session, error));
     }
-    this.#goodbye = this.output.flushed().then(() => this.link.close());
+    this.#goodbye = this.output.flushed().then(async () => {
+      if (this.link.farewell !== undefined) await this.link.farewell();
+      this.link.close();
+    });
     // Without a write timeout, a client that reads nothing would keep the connection open for ever.
     const { limits, timers } = this.#broker.context;
     if (limits.writeTimeoutMs !== undefined) return;

@@ -1,4 +1,5 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
 import { sharedPages } from "../../platform/page_pool.ts";
 import {
   FIN,
@@ -22,8 +23,9 @@ const NORMAL_CLOSURE = 1000;
 const PROTOCOL_ERROR = 1002;
 const UNSUPPORTED_DATA = 1003;
 
-/** The time allowed for writing the close frame before the socket is closed anyway. */
+/** The time allowed for the close frames before the socket is closed anyway. */
 const GOODBYE_MS = 1_000;
+const DISCARDED_BYTES = 1_024;
 
 /**
  * Turns a WebSocket connection (RFC 6455) into a plain byte stream for MQTT. It works as server or
@@ -56,6 +58,9 @@ export class WebSocketLink implements ByteLink {
   #pong: Uint8Array | undefined;
   #onPong: (() => void) | undefined;
   #closing = false;
+  #input: "idle" | "reading" | "ended" = "idle";
+  /** Set once `farewell` has sent the close frame. It is resolved when the input ends. */
+  #farewell: PromiseWithResolvers<void> | undefined;
 
   /**
    * @param rest the bytes that arrived after the HTTP headers
@@ -74,13 +79,19 @@ export class WebSocketLink implements ByteLink {
   }
 
   async read(buffer: Uint8Array): Promise<number | null> {
-    for (;;) {
-      if (this.#closing) return null;
+    if (this.#input !== "idle") return null;
+    this.#input = "reading";
+    while (!this.#closing) {
       const count = await this.#fill(buffer);
-      if (count === null) return null;
+      if (count === null) break;
       const payload = this.#unframe(buffer, count);
-      if (payload > 0) return payload;
+      if (payload === 0 || this.#farewell !== undefined) continue;
+      this.#input = "idle";
+      return payload;
     }
+    this.#input = "ended";
+    this.#farewell?.resolve();
+    return null;
   }
 
   get arriving(): number | undefined {
@@ -204,6 +215,7 @@ export class WebSocketLink implements ByteLink {
    * Only the latest ping needs a reply (RFC 6455, section 5.5.3), so at most one pong is queued.
    */
   #answerPing(payload: Uint8Array): void {
+    if (this.#farewell !== undefined) return;
     const pong = frame(this.side, OPCODE_PONG, payload);
     if (this.#writing !== undefined || this.framing?.insideFrame) this.#pong = pong;
     // A write error can be ignored here, because the reader also sees that the peer is gone.
@@ -212,7 +224,7 @@ export class WebSocketLink implements ByteLink {
 
   async write(bytes: Uint8Array): Promise<void> {
     while (this.#writing !== undefined) await this.#writing;
-    if (this.#closing) throw new Error("the connection is closed");
+    if (this.#closing || this.#farewell !== undefined) throw new Error("the connection is closed");
     if (this.framing !== undefined) {
       this.framing.pass(bytes);
       return await this.#send(bytes);
@@ -244,6 +256,32 @@ export class WebSocketLink implements ByteLink {
     }
   }
 
+  /**
+   * Sends the close frame and awaits the peer's. A closed socket would answer a late packet with a
+   * reset, and Paho for Python 1 dies instead of reconnecting if its own close frame then fails.
+   */
+  async farewell(): Promise<void> {
+    if (this.#closing || this.#input === "ended" || !this.#maySendClose) return;
+    const { promise, resolve } = this.#farewell = Promise.withResolvers();
+    this.link.write(this.#closeFrame(NORMAL_CLOSURE)).catch(() => resolve());
+    // This does nothing if the caller has a read pending.
+    void this.read(new Uint8Array(DISCARDED_BYTES));
+    await endsWithin(promise, GOODBYE_MS);
+  }
+
+  /**
+   * A peer that has not accepted the previous write would not accept a close frame either. Inside
+   * another frame, it would take the close frame for part of a message.
+   */
+  get #maySendClose(): boolean {
+    return this.#farewell === undefined && this.#writing === undefined &&
+      !this.framing?.insideFrame;
+  }
+
+  #closeFrame(code: number): Uint8Array {
+    return frame(this.side, OPCODE_CLOSE, Uint8Array.of(code >> 8, code & 0xff));
+  }
+
   close(): void {
     this.#end(NORMAL_CLOSURE);
   }
@@ -258,20 +296,12 @@ export class WebSocketLink implements ByteLink {
     if (this.#closing) return;
     this.#closing = true;
     this.#rest = undefined;
-    // A peer that has not accepted the previous write would not accept a close frame either.
-    // Inside another frame, it would take the close frame for part of a message.
-    if (this.#writing !== undefined || this.framing?.insideFrame) {
-      this.link.close();
-      return;
-    }
+    if (!this.#maySendClose) return this.link.close();
     const timer = setTimeout(() => this.link.close(), GOODBYE_MS);
-    this.link.write(frame(this.side, OPCODE_CLOSE, Uint8Array.of(code >> 8, code & 0xff))).catch(
-      () => {},
-    )
-      .finally(() => {
-        clearTimeout(timer);
-        this.link.close();
-      });
+    this.link.write(this.#closeFrame(code)).catch(() => {}).finally(() => {
+      clearTimeout(timer);
+      this.link.close();
+    });
   }
 }
 

@@ -301,3 +301,28 @@ Deno.test("every lawful stream comes through whole, whatever it is cut into", as
     assert.deepEqual(read, payload);
   }
 });
+
+Deno.test("RFC 6455 a farewell keeps the socket open for late packets and the peer's close frame", async () => {
+  for (const isReading of [false, true]) {
+    const pipe = new Pipe();
+    const link = new WebSocketLink(pipe, NOTHING);
+    const reading = isReading ? link.read(new Uint8Array(64)) : undefined;
+    const farewell = link.farewell();
+    pipe.receive(join(clientFrame({ payload: bytes(4) }), clientFrame({ opcode: Opcode.Ping })));
+    await assert.rejects(link.write(bytes(1)), /closed/);
+    assert.equal(pipe.closed, false);
+    pipe.receive(clientFrame({ opcode: Opcode.Close }));
+    await farewell;
+    assert.equal(pipe.closed, true);
+    assert.equal(await (reading ?? link.read(new Uint8Array(64))), null);
+    assert.deepEqual(pipe.written.map((each) => parseServerFrame(each)!.opcode), [Opcode.Close]);
+  }
+});
+
+Deno.test("a farewell ends without the answer of a silent peer, and no second close frame follows", async () => {
+  const pipe = new Pipe();
+  const link = new WebSocketLink(pipe, NOTHING);
+  await link.farewell();
+  link.close();
+  assert.deepEqual([pipe.closed, pipe.written.length], [true, 1]);
+});

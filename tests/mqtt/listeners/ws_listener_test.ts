@@ -159,6 +159,16 @@ Deno.test("the broker's end of a connection is said in MQTT, then in WebSocket",
   assert.equal(carriage.closeCode, 1000);
 });
 
+Deno.test("the broker gives a client a second to answer its close frame", async () => {
+  const { broker, port } = await start();
+  await using _ = broker;
+  const { client } = await connected(port, "silent");
+  const began = performance.now();
+  using _successor = await WireClient.connected(broker.port, { clientId: "silent" });
+  await client.expectClose(0x8e);
+  assert.ok(performance.now() - began >= 900);
+});
+
 Deno.test("pages of other origins get 403 and a line with their origin", async () => {
   const { broker, port, rewrite } = await start();
   await using _ = broker;
