@@ -1,12 +1,12 @@
 /** Seeded bad days of a gateway and its centre. `progress_model.ts` has both ends. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { rounds } from "../support/campaign.ts";
+import { CAMPAIGN } from "../support/campaign.ts";
 import { Centre, Fleet, HOMES } from "./progress_model.ts";
 
 const SEEDED = {
   seed: Number(Deno.env.get("SAGUIN_SEED") ?? 66),
-  numRuns: rounds(150, 500),
+  numRuns: 500 * CAMPAIGN,
 };
 const TOPICS = Object.keys(HOMES);
 const topicOf = (n) => TOPICS[n % TOPICS.length];
