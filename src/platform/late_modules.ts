@@ -1,5 +1,8 @@
-/** Modules of the runtime that most brokers never use. Each takes about 0.3 MiB once it is loaded. */
+/** Modules of the runtime that most brokers never use, and that take memory in each thread that loads them. */
 
-export const zlib = () => globalThis.process.getBuiltinModule("node:zlib");
+let loadedZlib: typeof import("node:zlib") | undefined;
+let loadedTls: typeof import("node:tls") | undefined;
 
-export const nodeTls = () => globalThis.process.getBuiltinModule("node:tls");
+export const zlib = () => loadedZlib ??= globalThis.process.getBuiltinModule("node:zlib");
+
+export const nodeTls = () => loadedTls ??= globalThis.process.getBuiltinModule("node:tls");

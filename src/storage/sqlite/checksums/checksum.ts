@@ -6,6 +6,7 @@
  * detect every change of a single byte. Loading zlib costs each thread 2.7 MB, and a call of it
  * costs as much as hashing a hundred bytes here.
  */
+import { zlib } from "../../../platform/late_modules.ts";
 import { RETAINED } from "../../contract.ts";
 import { FNV_BASIS, withNumber, withText } from "../../hashes/fnv.ts";
 import type { Offset } from "../../record.ts";
@@ -17,8 +18,6 @@ const SMALL_LETTER = /[a-z]/;
 /** Above its 32 bits, a checksum has 15 for the topic alone. SQLite stores the sum in six bytes. */
 const TOPIC_SHIFT = 2 ** 32;
 const TOPIC_MASK = 0x7fff;
-
-let zlib: typeof import("node:zlib") | undefined;
 
 /**
  * Returns the checksum of a record, value, job or held publish. Its place is included, because a
@@ -95,10 +94,7 @@ export function valuesHaveChecksums(channel: string): boolean {
 }
 
 function withBytes(hash: number, bytes: Uint8Array): number {
-  if (bytes.length >= LONG_BYTES) {
-    zlib ??= globalThis.process.getBuiltinModule("node:zlib");
-    return zlib.crc32(bytes, hash >>> 0) | 0;
-  }
+  if (bytes.length >= LONG_BYTES) return zlib().crc32(bytes, hash >>> 0) | 0;
   for (let i = 0; i < bytes.length; i++) hash = withNumber(hash, bytes[i]);
   return withNumber(hash, bytes.length);
 }
