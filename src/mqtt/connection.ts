@@ -577,10 +577,11 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       code: closeReason.code,
       reason: closeReason.reason,
     });
-    if (closeReason.code !== Reason.ServerShuttingDown || !this.#broker.context.stopsSilently) {
+    const isStop = closeReason.code === Reason.ServerShuttingDown;
+    if (!isStop || !this.#broker.context.stopsSilently) {
       this.output.packets.disconnect(closeReason.code, { reasonString: closeReason.reason });
     }
-    this.#closeAfterOutput();
+    this.#closeAfterOutput(isStop);
   }
 
   /** MQTT resends only on a new connection, and some clients make none after a DISCONNECT. */
@@ -595,14 +596,18 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     this.#closeAfterOutput();
   }
 
-  #closeAfterOutput(): void {
+  /**
+   * Only a stop awaits the link's farewell. A running broker mostly ends dead links, and needs their
+   * memory and descriptors back at once.
+   */
+  #closeAfterOutput(isStop = false): void {
     this.pacing.end();
     if (this.#session !== undefined) {
       const session = this.#session;
       this.#depart(session).catch((error) => this.#disconnectFailed(session, error));
     }
     this.#goodbye = this.output.flushed().then(async () => {
-      if (this.link.farewell !== undefined) await this.link.farewell();
+      if (isStop && this.link.farewell !== undefined) await this.link.farewell();
       this.link.close();
     });
     // Without a write timeout, a client that reads nothing would keep the connection open for ever.

@@ -159,14 +159,24 @@ Deno.test("the broker's end of a connection is said in MQTT, then in WebSocket",
   assert.equal(carriage.closeCode, 1000);
 });
 
-Deno.test("the broker gives a client a second to answer its close frame", async () => {
+Deno.test("a stop gives a client a second to answer its close frame", async () => {
   const { broker, port } = await start();
   await using _ = broker;
-  const { client } = await connected(port, "silent");
+  using _silent = (await connected(port, "silent")).client;
   const began = performance.now();
-  using _successor = await WireClient.connected(broker.port, { clientId: "silent" });
-  await client.expectClose(0x8e);
+  await broker.stop();
   assert.ok(performance.now() - began >= 900);
+});
+
+Deno.test("silent clients that are taken over leave no sockets open", async () => {
+  const { broker, port } = await start();
+  await using _ = broker;
+  using clients = new DisposableStack();
+  const descriptors = () => [...Deno.readDirSync(`/proc/${broker.pid}/fd`)].length;
+  clients.use((await connected(port, "silent")).client);
+  const before = descriptors();
+  for (let i = 0; i < 30; i++) clients.use((await connected(port, "silent")).client);
+  assert.ok(descriptors() - before < 5);
 });
 
 Deno.test("pages of other origins get 403 and a line with their origin", async () => {
