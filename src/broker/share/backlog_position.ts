@@ -1,5 +1,5 @@
 import { Serial } from "../../platform/async/serial.ts";
-import type { Priority } from "../../storage/contract.ts";
+import { isAtBound, type Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import type { OwedList } from "../broadcast/owed.ts";
@@ -154,7 +154,12 @@ export class BacklogPosition implements Flushable {
     // A start can leave queued messages before one that is in flight.
     this.queue.requeueBefore(offset);
     this.touch();
-    await this.flush(priority);
+    try {
+      await this.flush(priority);
+    } catch (error) {
+      // The reserve is used up, and only the deletion of such rows makes room. The drain tries again.
+      if (!isAtBound(error)) throw error;
+    }
   }
 
   touch(): void {

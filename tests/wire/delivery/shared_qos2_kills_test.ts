@@ -134,6 +134,21 @@ withKills("that an earlier kill left in flight ahead of the queue", async (house
   assert.deepEqual(await afterKill(killed, "a"), ["first"]);
 });
 
+overBoth("a member goes on if the group's write finds no room at max_bytes", {}, async (house) => {
+  using writer = await house.client({ clientId: "w" });
+  using a = await house.client({ clientId: "a" });
+  await subscribed(a, GROUP, 1);
+  using b = await member(house, "b");
+  house.faults.refuse("sessions.end", "full");
+  await published(writer, "t", "first");
+  await publishedTwice(writer, "t", "second");
+  await a.expectPublish("t", "first");
+  await taken(b, "t", "second");
+  await storeSession(house, "b", b);
+  // The cursor has not passed the message that could not be listed.
+  assert.equal((await afterKill(house, "b"))[0], "first");
+}, ["sqlite"]);
+
 /** Leaves `first` with `a`, and also listed as requeued, because `b` has completed a later message. */
 async function listedInFlight(house: House): Promise<void> {
   using writer = await house.client({ clientId: "w" });
