@@ -11,6 +11,11 @@ export const TODAY = fileURLToPath(new URL("../../", import.meta.url));
  * for the content that was read, whose `git hash-object` begins as given.
  */
 const REWRITTEN_HELPERS = [
+  [
+    "interop/amqp/amqplib_client.mjs",
+    "1a2f29c0",
+    "It closes a worker's channel before its connection.",
+  ],
   ["interop/page_clicks.mjs", "51e334b9", "It has the driver's click."],
   ["interop/page_driver.mjs", "5f65a031", "It opens a view's tab before it clicks the view."],
   ["support/house.ts", "15fca94f", "It also starts on a backup, and its folder may be in memory."],

@@ -119,11 +119,11 @@ async function compete(prefetch) {
   const channel = await setup.createChannel();
   await channel.assertQueue(queue);
   const done = { fast: [], slow: [] };
-  const connections = [];
+  const opened = [];
   for (const [name, cost] of [["fast", 50], ["slow", 500]]) {
     const connection = await connect();
-    connections.push(connection);
     const worker = await connection.createChannel();
+    opened.push(worker, connection);
     if (prefetch > 0) await worker.prefetch(prefetch);
     let turn = Promise.resolve();
     await worker.consume(queue, (message) => {
@@ -139,7 +139,8 @@ async function compete(prefetch) {
   }
   const deadline = Date.now() + 20_000;
   while (done.fast.length + done.slow.length < 12 && Date.now() < deadline) await sleep(50);
-  for (const connection of [...connections, setup]) await connection.close();
+  // amqplib lets a connection's close overtake a channel's last ack, so each channel closes first.
+  for (const each of [...opened, setup]) await each.close();
   return done;
 }
 
@@ -207,6 +208,7 @@ async function takeAlerts(count) {
       if (++taken === count) resolve();
     });
   });
+  await channel.close();
   await connection.close();
 }
 
