@@ -56,6 +56,16 @@ export const STARTED_FROM_SOURCE: Exception = {
   replace: [["../../bin/saguin", import.meta.resolve("../../bin/saguin")]],
 };
 
+export const TODAYS_SETUP: Exception = {
+  file: "packaging/setup/machine.ts",
+  reason: "a step that uses the release's own source",
+  detail: "The archive has today's script and unit, since a script refuses another version.",
+  replace: [
+    ["../../../packaging/setup_script.ts", import.meta.resolve("../../packaging/setup_script.ts")],
+    ['"../../../", import.meta.url', JSON.stringify(import.meta.resolve("../../"))],
+  ],
+};
+
 export const SLOW_START: Exception = {
   file: "interop/postgresql/administration_test.ts",
   reason: "a test that depends on the machine",

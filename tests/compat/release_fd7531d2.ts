@@ -6,6 +6,7 @@ import {
   LATER_EXCEPTIONS,
   LATER_NOT_BLACK_BOX,
   STARTED_FROM_SOURCE,
+  TODAYS_SETUP,
   withHistory,
   withVersion,
 } from "./later_releases.ts";
@@ -34,6 +35,7 @@ export const RELEASE_FD7531D2: Release = {
     withVersion("0.8.0"),
     CURRENT_GATEWAYS,
     STARTED_FROM_SOURCE,
+    TODAYS_SETUP,
     withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),
     withHistory("crash/redelivered.ts", "../compat/release.ts"),
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
