@@ -7,8 +7,8 @@ cd "$(dirname "$0")/../../.."
 HERE="$PWD/.interop/amqp"
 # 5.6.3 loses rpc:// results by itself (rfcs/manual/amqp.md).
 CELERY=5.5.3
-PACKAGES="@nestjs/common@11.2.14 @nestjs/core@11.2.14 @nestjs/microservices@11.2.12 rxjs@7.8.2
-  reflect-metadata@0.2.2 amqplib@2.4.4 amqp-connection-manager@5.0.0 rascal@21.0.1"
+PACKAGES="@nestjs/common@12.9.0 @nestjs/core@12.9.0 @nestjs/microservices@12.9.0 rxjs@7.8.2
+  reflect-metadata@0.2.2 amqplib@2.4.6 amqp-connection-manager@5.0.1 rascal@21.0.1"
 
 tests/support/debian_packages.sh python3-pika python3-aio-pika python3-aioamqp \
   php-cli php-amqplib

@@ -7,8 +7,8 @@
 set -eu
 cd "$(dirname "$0")/../../.."
 
-MQTTJS=5.16.0
-AMQPLIB=2.3.1
+MQTTJS=5.18.1
+AMQPLIB=2.4.6
 
 tests/support/debian_packages.sh mosquitto-clients mosquitto openssl sqlite3 curl strace iproute2 \
   python3-paho-mqtt python3-pika python3-jinja2

@@ -5,8 +5,8 @@
 set -eu
 cd "$(dirname "$0")/../../.."
 
-PLAYWRIGHT=1.65.1
-AXE=4.14.1
+PLAYWRIGHT=1.66.1
+AXE=4.14.2
 HERE=.interop/operations
 
 mkdir -p "$HERE"

@@ -5,7 +5,7 @@ set -eu
 cd "$(dirname "$0")/../../.."
 
 SPARKPLUG=3.2.4
-VDA_5050=1.4.0
+VDA_5050=1.7.2
 HERE=.interop/plant
 
 mkdir -p "$HERE"

@@ -3,7 +3,7 @@
 set -eu
 cd "$(dirname "$0")/../../.."
 
-NODE_RED=4.1.18
+NODE_RED=5.0.12
 HERE=.interop/recipes
 
 tests/support/debian_packages.sh nginx haproxy
