@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - run: make check
       - run: make test
 
@@ -34,7 +34,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - run: make build KIND=compiled TARGETS=linux-x86_64
       - run: make smoke
       # This fails if the file would not run on a Raspberry Pi 5.

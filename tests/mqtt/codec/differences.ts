@@ -1,5 +1,5 @@
 /**
- * Where mqtt-packet 9.0.2 and this codec may differ, and why it is right that they do. The differential
+ * Where mqtt-packet 10.0.0 and this codec may differ, and why it is right that they do. The differential
  * test reads this list: what is not on it fails the test, and so does what is on it and never happens.
  */
 
@@ -23,21 +23,6 @@ export type Pair = readonly [name: string, value: string];
 /** All that is known of in values lies in the User Properties. */
 export const VALUE_DIFFERENCES: readonly ValueDifference[] = [
   {
-    name: "an empty User Property value is lost to a later one of its name",
-    direction: "their decoder",
-    why:
-      "it takes an empty string for no value yet and overwrites it; the standard allows empty values",
-    apply(headers) {
-      const kept: Pair[] = [];
-      for (const header of headers) {
-        const same = kept.filter(([name]) => name === header[0]);
-        if (same.length === 1 && same[0][1] === "") kept.splice(kept.indexOf(same[0]), 1, header);
-        else kept.push(header);
-      }
-      return kept;
-    },
-  },
-  {
     name: "User Properties are grouped by name, names that look like array indices first",
     direction: "both",
     why: "it keeps them as keys of an object; 3.3.2.3.7 demands that a server keeps their order",
@@ -51,10 +36,6 @@ export const VALUE_DIFFERENCES: readonly ValueDifference[] = [
 
 /** Client packets that mqtt-packet does not encode, by its message. */
 export const THEY_DO_NOT_ENCODE: readonly { says: RegExp; why: string }[] = [
-  {
-    says: /^Username is required to use password$/,
-    why: "a rule of MQTT 3.1.1; MQTT 5 allows a password alone (3.1.2.9)",
-  },
   {
     says: /^clientId must be given if cleanSession set to 0$/,
     why:
@@ -76,11 +57,6 @@ export const VERDICT_DIFFERENCES: readonly VerdictDifference[] = [
     refuses: "ours",
     says: /is not a UTF-8 string without U\+0000$/,
     why: "1.5.4 makes bad UTF-8 and U+0000 malformed; mqtt-packet puts U+FFFD in their place",
-  },
-  {
-    refuses: "ours",
-    says: /^(a field runs|the properties run) past the end of the packet$/,
-    why: "mqtt-packet reads on in the bytes behind the packet, or takes what is missing for empty",
   },
   {
     refuses: "ours",
@@ -135,10 +111,5 @@ export const VERDICT_DIFFERENCES: readonly VerdictDifference[] = [
         "^Authentication Data came without an Authentication Method$|is not a client's to send here$",
     ),
     why: "rules of the standard that mqtt-packet leaves to its user",
-  },
-  {
-    refuses: "theirs",
-    says: /^Invalid disconnect reason code$|^Unknown property$|^Cannot parse property code type$/,
-    why: "it takes the packet behind a short DISCONNECT for its reason code and properties",
   },
 ];
