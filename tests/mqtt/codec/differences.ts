@@ -7,7 +7,6 @@
 export interface ValueDifference {
   readonly name: string;
   readonly why: string;
-  readonly direction: "their encoder" | "their decoder" | "both";
   apply(headers: readonly Pair[]): readonly Pair[];
 }
 
@@ -24,7 +23,6 @@ export type Pair = readonly [name: string, value: string];
 export const VALUE_DIFFERENCES: readonly ValueDifference[] = [
   {
     name: "User Properties are grouped by name, names that look like array indices first",
-    direction: "both",
     why: "it keeps them as keys of an object; 3.3.2.3.7 demands that a server keeps their order",
     apply(headers) {
       const object: Record<string, Pair[]> = Object.create(null);

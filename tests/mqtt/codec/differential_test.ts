@@ -59,14 +59,12 @@ function withHeaders(value: unknown, apply: ValueDifference["apply"]): unknown {
 function assertSameOrListed(
   ours: unknown,
   theirs: unknown,
-  direction: "their encoder" | "their decoder",
   happened: Set<string>,
 ): void {
   if (isDeepStrictEqual(ours, theirs)) return;
   let explained = ours;
   const used: string[] = [];
   for (const difference of VALUE_DIFFERENCES) {
-    if (difference.direction !== direction && difference.direction !== "both") continue;
     const next = withHeaders(explained, (headers) => difference.apply(headers));
     if (!isDeepStrictEqual(next, explained)) used.push(difference.name);
     explained = next;
@@ -79,11 +77,7 @@ function assertAllHappened(listed: readonly string[], happened: Set<string>): vo
   assert.deepEqual(listed.filter((each) => !happened.has(each)), [], "listed, but never happened");
 }
 
-function valueNames(direction: "their encoder" | "their decoder"): string[] {
-  return VALUE_DIFFERENCES
-    .filter((each) => each.direction === direction || each.direction === "both")
-    .map((each) => each.name);
-}
+const VALUE_NAMES = VALUE_DIFFERENCES.map((each) => each.name);
 
 // ------------------------------------------------------------------------------------- the tests
 
@@ -102,10 +96,10 @@ Deno.test("what mqtt-packet encodes as a client, the decoder reads", () => {
     }
     const { packets, fault } = decodeAll(connection(generated, level, bytes));
     assert.equal(fault, undefined, `${fault?.reason} ${inspect(generated.packet, { depth: 6 })}`);
-    assertSameOrListed(generated.packet, packets.at(-1), "their encoder", happened);
+    assertSameOrListed(generated.packet, packets.at(-1), happened);
   }
   assertAllHappened(
-    [...valueNames("their encoder"), ...THEY_DO_NOT_ENCODE.map((each) => each.says.source)],
+    [...VALUE_NAMES, ...THEY_DO_NOT_ENCODE.map((each) => each.says.source)],
     happened,
   );
 });
@@ -124,10 +118,10 @@ Deno.test("what the writer encodes as a server, mqtt-packet reads", () => {
     assert.equal(error, undefined, inspect(written, { depth: 6 }));
     assert.equal(packets.length, written.length);
     written.forEach((each, n) => {
-      assertSameOrListed(each, packets[n], "their decoder", happened);
+      assertSameOrListed(each, packets[n], happened);
     });
   }
-  assertAllHappened(valueNames("their decoder"), happened);
+  assertAllHappened(VALUE_NAMES, happened);
 });
 
 Deno.test("spoiled packets are refused by both, or the difference is listed", () => {
@@ -142,7 +136,7 @@ Deno.test("spoiled packets are refused by both, or the difference is listed", ()
     const theirs = peerDecodeClient(chunks);
     if ((fault === undefined) === (theirs.error === undefined)) {
       if (fault === undefined) {
-        assertSameOrListed(packets, theirs.packets, "their decoder", happened);
+        assertSameOrListed(packets, theirs.packets, happened);
       }
       continue;
     }
