@@ -287,7 +287,8 @@ export class WebSocketLink implements ByteLink {
   }
 
   #refuse(code: number): void {
-    if (!this.#closing) this.onRefused();
+    // Paho for Python does not mask its answer to our close frame.
+    if (!this.#closing && this.#farewell === undefined) this.onRefused();
     this.#end(code);
   }
 

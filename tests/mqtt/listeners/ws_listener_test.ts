@@ -168,6 +168,18 @@ Deno.test("a stop gives a client a second to answer its close frame", async () =
   assert.ok(performance.now() - began >= 900);
 });
 
+Deno.test("a stop does not warn of the unmasked close frame that Paho for Python answers", async () => {
+  const { broker, port } = await start();
+  await using _ = broker;
+  const { carriage, client } = await connected(port, "paho");
+  using _client = client;
+  const stopped = broker.stop();
+  assert.equal((await client.expect("disconnect")).reasonCode, 0x8b);
+  await sendAll(carriage.conn, clientFrame({ opcode: Opcode.Close, mask: null }));
+  await stopped;
+  assert.doesNotMatch(broker.lines.join("\n"), /broke its protocol/);
+});
+
 Deno.test("silent clients that are taken over leave no sockets open", async () => {
   const { broker, port } = await start();
   await using _ = broker;
