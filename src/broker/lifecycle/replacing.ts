@@ -9,7 +9,11 @@ import { flushProviders } from "../../storage/contract/flushes.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
-import { type Returning, unfinishedDeliveries } from "../share/unfinished_deliveries.ts";
+import {
+  type Returning,
+  storeGroupPositions,
+  unfinishedDeliveries,
+} from "../share/unfinished_deliveries.ts";
 import { NO_SESSION, sessionRecord } from "../session/session_record.ts";
 
 /**
@@ -157,6 +161,7 @@ async function storeReturns(
   deletedGroups: readonly string[],
 ): Promise<readonly Returning[]> {
   if (!old.lifetime.stored) return [];
+  await storeGroupPositions(unfinishedDeliveries(old), deletedGroups, "answering");
   const rows = unfinishedDeliveries(old).returning
     .filter(({ group }) => group.kept && !deletedGroups.includes(group.name));
   if (rows.length === 0) return rows;

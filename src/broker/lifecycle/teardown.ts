@@ -14,6 +14,7 @@ import { PendingCleanup } from "./pending_cleanup.ts";
 import type { Session } from "../session/session.ts";
 import {
   type Returning,
+  storeGroupPositions,
   type UnfinishedDeliveries,
   unfinishedDeliveries,
 } from "../share/unfinished_deliveries.ts";
@@ -174,6 +175,7 @@ export class SessionTeardown {
     const release = await shares.lock(groups);
     try {
       const end = shares.lastOf(session, groups);
+      await storeGroupPositions(unfinished, end, "departed");
       const returning = unfinished.returning.filter(({ group }) => !end.includes(group.name));
       const stored = await this.#storeEnd(session.clientId, end, returning);
       this.#finishGroups(retired, end, stored);

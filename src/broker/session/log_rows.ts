@@ -1,6 +1,6 @@
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 import type { AcknowledgedRanges } from "../../storage/sessions/acknowledged_ranges.ts";
-import type { InFlight, SessionStore, WindowChange } from "../../storage/contract.ts";
+import type { InFlight, Priority, SessionStore, WindowChange } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "./link.ts";
@@ -46,10 +46,12 @@ export interface AssigningGroup {
   /** The message was acknowledged, or dropped with the member's session. */
   finished(offset: Offset): void;
   /**
-   * The finished message had QoS 2, so no start may queue it again. If this returns a position, the
-   * write that deletes the message's row must wait for that, and carry the group's cursor.
+   * The finished message was acknowledged, so no start should queue it again. If this returns a
+   * position, the write that deletes the message's row must wait for that, and carry the group's cursor.
    */
-  completed(offset: Offset, rows: LogRows): PositionWrite | undefined;
+  completed(entry: WindowEntry, rows: LogRows): PositionWrite | undefined;
+  /** Takes the place of those positions if the session ends. `sent` are its open QoS 2 messages. */
+  storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void>;
   /** Requeues a message in memory. Storage must already list it as requeued. */
   giveBack(offset: Offset, bytes: number): void;
   /** Storage lists the message as requeued, and should no longer. */
@@ -99,6 +101,8 @@ export class LogRows implements WindowSource {
   #staleRows: Map<number, Offset> | undefined;
   /** A sender found no room, and must be woken when there is some. */
   #wanted = false;
+  /** The groups whose positions must be stored with the next write, or with one under way. */
+  #awaitedGroups: Set<AssigningGroup> | undefined;
 
   constructor(
     private readonly session: Session,
@@ -190,11 +194,16 @@ export class LogRows implements WindowSource {
     const { group } = out;
     if (group === undefined) return this.queue.settle(entry.offset);
     group.finished(entry.offset);
-    if (entry.qos < 2 || !this.session.keepsRows) return;
-    const position = group.completed(entry.offset, this);
+    if (!this.session.keepsRows) return;
+    const position = group.completed(entry, this);
     if (position === undefined) return;
     this.writer.storeFirst(position);
     (this.writer.changes.groups ??= new Set()).add(group);
+    (this.#awaitedGroups ??= new Set()).add(group);
+  }
+
+  get awaitedGroups(): readonly AssigningGroup[] {
+    return [...this.#awaitedGroups ?? []];
   }
 
   tooLarge({ delivery }: WindowEntry): void {
@@ -303,6 +312,7 @@ export class LogRows implements WindowSource {
     this.freeRoomOf(changes);
     for (const { group, offset } of changes.assignments) group.assignmentStored(offset);
     for (const [group, cursor] of groupCursors) group.cursorStored(cursor);
+    if (this.writer.changes.groups === undefined) this.#awaitedGroups = undefined;
   }
 
   freeRoomOf(changes: RowChanges): void {

@@ -7,6 +7,9 @@ import type { AckDrain, Flushable } from "../drain.ts";
 import type { LogRows } from "../session/log_rows.ts";
 import type { PositionWrite } from "../session/row_changes.ts";
 import { NO_SESSION } from "../session/session_record.ts";
+import type { WindowEntry } from "../session/window.ts";
+
+const NONE: ReadonlySet<Offset> = new Set();
 
 export interface PositionOwner {
   readonly name: string;
@@ -46,14 +49,16 @@ export class BacklogPosition implements Flushable {
    * The offsets of the messages that the next storage write must remove from the group's list of
    * requeued messages.
    */
-  #taken: Offset[] = [];
+  #taken = new Set<Offset>();
   /** The offsets that the write under way adds to that list, or removes from it. */
-  #inWrite: readonly Offset[] = [];
+  #inWrite: ReadonlySet<Offset> = NONE;
   /**
    * The assigned messages that must be listed, so that the cursor can pass a completed QoS 2 message.
    * They stay listed until they are finished, since an earlier removal could undo a real requeue.
    */
   readonly #passed = new Set<Offset>();
+  /** The latest QoS 2 message that no start may queue again once its member's row is deleted. */
+  #lastAtQos2: Offset = 0;
   #dirty = false;
   readonly #writes = new Serial();
 
@@ -93,7 +98,7 @@ export class BacklogPosition implements Flushable {
    */
   rowStale(offset: Offset): void {
     if (this.#rows.has(offset)) return;
-    this.#taken.push(offset);
+    this.#taken.add(offset);
     this.touch();
   }
 
@@ -129,37 +134,63 @@ export class BacklogPosition implements Flushable {
 
   finished(offset: Offset): void {
     if (this.#assigned.delete(offset) || this.#rows.has(offset)) this.touch();
+    this.#unlist(offset);
+  }
+
+  #unlist(offset: Offset): void {
     this.#passed.delete(offset);
-    if (this.#rows.delete(offset)) this.#taken.push(offset);
+    if (this.#rows.delete(offset)) this.#taken.add(offset);
   }
 
   /**
-   * Called after `finished` for a QoS 2 message, whose row `window` is about to delete. A start would
-   * queue the message again if the cursor were before it then, or if it were listed as requeued.
-   * Returns undefined if neither can be.
+   * Called after `finished` for a message whose row `window` is about to delete. A start would queue
+   * the message again if it were listed as requeued then, or if the cursor were before it. At QoS 1
+   * the cursor is not awaited, since it is behind most of the time. Returns undefined if nothing
+   * has to be stored first.
    */
-  completed(offset: Offset, window: LogRows): PositionWrite | undefined {
-    if (this.#cursor > offset && !this.#mayBeListed(offset)) return undefined;
+  completed({ offset, qos }: WindowEntry, window: LogRows): PositionWrite | undefined {
+    if (qos === 2) this.#lastAtQos2 = Math.max(this.#lastAtQos2, offset);
+    if ((qos < 2 || this.#cursor > offset) && !this.#mayBeListed(offset)) return undefined;
     return { flush: (priority) => this.#storeCompleted(offset, window, priority) };
   }
 
   #mayBeListed(offset: Offset): boolean {
-    return this.#taken.includes(offset) || this.#inWrite.includes(offset);
+    return this.#taken.has(offset) || this.#inWrite.has(offset);
   }
 
   /** Writes nothing if it is enough that `window` stores the cursor with its rows. */
   async #storeCompleted(offset: Offset, window: LogRows, priority: Priority): Promise<void> {
     if (this.cursorWith(window) > offset && !this.#mayBeListed(offset)) return;
-    for (const each of this.#assigned.keys()) if (each < offset) this.#passed.add(each);
-    // A start can leave queued messages before one that is in flight.
-    this.queue.requeueBefore(offset);
-    this.touch();
+    this.#pass(offset);
     try {
       await this.flush(priority);
     } catch (error) {
       // The reserve is used up, and only the deletion of such rows makes room. The drain tries again.
       if (!isAtBound(error)) throw error;
     }
+  }
+
+  /**
+   * Does the same before a member's session is deleted with all its rows. A failed write is logged
+   * and tried again later, so that it keeps no session from ending.
+   * @param sent the unfinished QoS 2 messages that the member may have received
+   */
+  async storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void> {
+    for (const offset of sent) {
+      this.#lastAtQos2 = Math.max(this.#lastAtQos2, offset);
+      this.#unlist(offset);
+    }
+    if (this.#cursor > this.#lastAtQos2 && this.#taken.size + this.#inWrite.size === 0) return;
+    this.#pass(this.#lastAtQos2);
+    await this.drain.write(this, priority);
+  }
+
+  /** Lets the next write move the cursor beyond `offset`, by listing what is unfinished before it. */
+  #pass(offset: Offset): void {
+    for (const each of this.#assigned.keys()) if (each < offset) this.#passed.add(each);
+    // A start can leave queued messages before one that is in flight.
+    this.queue.requeueBefore(offset);
+    this.touch();
   }
 
   touch(): void {
@@ -214,7 +245,7 @@ export class BacklogPosition implements Flushable {
         this.touch();
         throw error;
       } finally {
-        this.#inWrite = [];
+        this.#inWrite = NONE;
       }
     });
   }
@@ -227,18 +258,18 @@ export class BacklogPosition implements Flushable {
       ...this.#assigned.keys().filter((offset) => this.#passed.has(offset)),
     ].filter((offset) => !this.#rows.has(offset));
     if (rowless.length > 0) {
-      this.#inWrite = rowless;
+      this.#inWrite = new Set(rowless);
       const returned = rowless.map((offset) => ({ group: owner.name, offset }));
       await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
       for (const offset of rowless) {
         if (this.#needsRow(offset)) this.#rows.add(offset);
-        else this.#taken.push(offset);
+        else this.#taken.add(offset);
       }
     }
     const carrier = owner.carrier();
     if (carrier === undefined || !owner.kept) return;
     const taken = this.#inWrite = this.#taken;
-    this.#taken = [];
+    this.#taken = new Set();
     const cursor = this.cursorWith(undefined);
     try {
       await this.broadcastLog.sessions.change({
@@ -246,11 +277,11 @@ export class BacklogPosition implements Flushable {
         put: [],
         drop: [],
         groups: [{ name: owner.name, cursor }],
-        taken: taken.map((offset) => ({ group: owner.name, offset })),
+        taken: Array.from(taken, (offset) => ({ group: owner.name, offset })),
       }, priority);
       this.#cursor = cursor;
     } catch (error) {
-      if (owner.kept) this.#taken.unshift(...taken);
+      if (owner.kept) this.#taken = taken.union(this.#taken);
       if (owner.carrier() === carrier) throw error;
       // The deletion of the member's session may have overtaken this write.
       this.touch();
@@ -264,7 +295,7 @@ export class BacklogPosition implements Flushable {
 
   clear(): void {
     this.#rows.clear();
-    this.#taken = [];
+    this.#taken = new Set();
     this.#assigned.clear();
     this.#passed.clear();
     this.#dirty = false;

@@ -1,4 +1,4 @@
-import type { StoredSubscription } from "../../storage/contract.ts";
+import type { Priority, StoredSubscription } from "../../storage/contract.ts";
 import type { BorrowedMessage, Message, Offset } from "../../storage/record.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
 import type { Context } from "../context.ts";
@@ -408,8 +408,12 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.backlog.finished(offset);
   }
 
-  completed(offset: Offset, window: LogRows): PositionWrite | undefined {
-    return this.kept ? this.backlog.position.completed(offset, window) : undefined;
+  completed(entry: WindowEntry, window: LogRows): PositionWrite | undefined {
+    return this.kept ? this.backlog.position.completed(entry, window) : undefined;
+  }
+
+  storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void> {
+    return this.backlog.position.storeBeforeEnd(sent, priority);
   }
 
   giveBack(offset: Offset, bytes: number): void {

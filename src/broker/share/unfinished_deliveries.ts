@@ -1,3 +1,4 @@
+import type { Priority } from "../../storage/contract.ts";
 import { type Offset, recordSize } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 import type { AssigningGroup } from "../session/log_rows.ts";
@@ -25,6 +26,8 @@ export interface UnfinishedDeliveries {
   readonly dropped: readonly Returning[];
   /** The QoS 2 deliveries for which the client has sent PUBREC. */
   readonly delivered: readonly Returning[];
+  /** The groups that have yet to store an acknowledgement of the session. */
+  readonly awaited: readonly AssigningGroup[];
 }
 
 export function unfinishedDeliveries(session: Session): UnfinishedDeliveries {
@@ -38,5 +41,25 @@ export function unfinishedDeliveries(session: Session): UnfinishedDeliveries {
     else if (state === "sent") dropped.push(delivery);
     else delivered.push(delivery);
   }
-  return { returning, dropped, delivered };
+  return { returning, dropped, delivered, awaited: session.rows?.log.awaitedGroups ?? [] };
+}
+
+/**
+ * Call it before the session is deleted from storage. Until their groups have stored this, only the
+ * session's rows keep a start from queueing its acknowledged and its QoS 2 messages again.
+ * @param ending the groups that are deleted with the session
+ */
+export async function storeGroupPositions(
+  { dropped, delivered, awaited }: UnfinishedDeliveries,
+  ending: readonly string[],
+  priority: Priority,
+): Promise<void> {
+  const sent = Map.groupBy([...dropped, ...delivered], ({ group }) => group);
+  const groups = [...new Set([...awaited, ...sent.keys()])]
+    .filter(({ kept, name }) => kept && !ending.includes(name));
+  await Promise.all(
+    groups.map((group) =>
+      group.storeBeforeEnd(sent.get(group)?.map(({ offset }) => offset) ?? [], priority)
+    ),
+  );
 }

@@ -1,6 +1,7 @@
 /**
- * A group on ordinary topics never repeats a QoS 2 message that a durable member has completed. The clock
- * stands still, so the group's position is not stored by its timer before a kill.
+ * A group on ordinary topics never repeats a QoS 2 message that a durable member has completed, and
+ * what it stores for that repeats no other. The clock stands still, so the group's position is not
+ * stored by its timer before a kill.
  */
 import assert from "node:assert/strict";
 import {
@@ -12,6 +13,7 @@ import {
   taken,
 } from "../../support/clients.ts";
 import { type House, overBoth, text } from "../../support/house.ts";
+import { encodeDisconnect } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 
@@ -164,6 +166,104 @@ async function listedInFlight(house: House): Promise<void> {
     await house.away(name);
   }
   assert.equal(house.rows("SELECT * FROM share_returned").length, 1);
+}
+
+/** The ways for a member to leave. Each resolves when the client can know that the broker is done. */
+const LEAVING = {
+  async "disconnects"(_house, client) {
+    await client.disconnect();
+  },
+  async "ends its session"(_house, client) {
+    await client.send(encodeDisconnect({ reasonCode: 0, properties: { sessionExpiry: 0 } }));
+    await client.expectClose();
+  },
+  async "starts clean"(house, client, name) {
+    await nothingMore(client);
+    using _replacing = await house.client({ clientId: name });
+  },
+};
+
+for (const [leaves, leave] of Object.entries(LEAVING)) {
+  overBoth(
+    `06 9.3 a kill repeats no listed message that a member acknowledged before it ${leaves}`,
+    {},
+    async (house) => {
+      await listedInFlight(house);
+      using a = (await durable(house, "a")).client;
+      const { packetId } = await a.expectPublish("t", "first");
+      house.faults.refuse("log.removeMany");
+      await a.puback(packetId);
+      await leave(house, a, "a");
+      assert.deepEqual(await afterKill(house, "b"), []);
+    },
+    ["sqlite"],
+  );
+
+  for (const hasLeftGroup of [false, true]) {
+    withKills(`whose member ${hasLeftGroup ? "unsubscribes and " : ""}${leaves}`, async (house) => {
+      using b = await behindAnother(house);
+      const { packetId } = await b.expectPublish("t", "second");
+      if (hasLeftGroup) {
+        await b.unsubscribe({ filters: [GROUP] });
+        await b.expectUnsuback(1, [0]);
+      }
+      await b.pubrec(packetId);
+      await b.expectPubrel(packetId);
+      await b.pubcomp(packetId);
+      await leave(house, b, "b");
+      assert.deepEqual(await afterKill(house, "a"), ["first"]);
+    });
+  }
+
+  overBoth(
+    `MQTT-4.8.2-5 a kill gives no other member the QoS 2 message of one that ${leaves}`,
+    {},
+    async (house) => {
+      using b = await behindAnother(house);
+      await b.expectPublish("t", "second");
+      await leave(house, b, "b");
+      assert.deepEqual(await afterKill(house, "a"), ["first"]);
+    },
+    ["sqlite"],
+  );
+}
+
+for (const leaves of ["ends its session", "starts clean"]) {
+  withKills(`and loses none before it, if their member ${leaves}`, async (house, writer) => {
+    using b = await member(house, "b");
+    house.faults.refuse("log.removeMany");
+    await published(writer, "t", "first");
+    await b.expectPublish("t", "first");
+    await publishedTwice(writer, "t", "second");
+    await taken(b, "t", "second");
+    using _a = await member(house, "a");
+    await LEAVING[leaves](house, b, "b");
+    assert.deepEqual(await afterKill(house, "a"), ["first"]);
+  });
+}
+
+overBoth("a member starts clean although storage refuses its group's write", {}, async (house) => {
+  using b = await behindAnother(house);
+  await taken(b, "t", "second");
+  await nothingMore(b);
+  house.faults.refuse("sessions.end", "disk", 1);
+  using _replacing = await house.client({ clientId: "b" });
+  assert.equal((await afterKill(house, "a"))[0], "first");
+}, ["sqlite"]);
+
+/**
+ * Returns the member `b`, to which `second` is on its way at QoS 2. The group's cursor stays before it,
+ * because `a` has got `first` at QoS 1 and has not stored that. Both messages stay in the log.
+ */
+async function behindAnother(house: House): Promise<WireClient> {
+  using writer = await house.client({ clientId: "w" });
+  const a = await member(house, "a");
+  const b = await member(house, "b");
+  house.faults.refuse("log.removeMany");
+  await published(writer, "t", "first");
+  await publishedTwice(writer, "t", "second");
+  await a.expectPublish("t", "first");
+  return b;
 }
 
 overBoth(
