@@ -1,4 +1,5 @@
 // Says where a rule on silence is safe, and offers one beside a rule that lists its devices.
+import { looksLikeZigbee } from "../../src/operations/devices/zigbee.ts";
 import { code } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import {
@@ -27,8 +28,7 @@ export function whyNoSilence(source: SelectedTable): string | undefined {
   const { single, columns, filters, selection: { topic } } = source;
   if (timeColumn(source) !== undefined) return undefined;
   if (single) return "single values are often sent only when they change";
-  const isZigbee = (topic ? [topic] : filters).some((each) => /zigbee2mqtt/i.test(each)) ||
-    columns.some(({ name }) => name === "linkquality");
+  const isZigbee = looksLikeZigbee(topic ? [topic] : filters, columns.map(({ name }) => name));
   return isZigbee ? "Zigbee2MQTT repeats the states of dead devices when it starts" : undefined;
 }
 

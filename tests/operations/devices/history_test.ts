@@ -466,6 +466,21 @@ Deno.test("a device that comes under a rule's wildcard with its route gets no se
   assert.equal((await site.alerts()).length, 1);
 });
 
+Deno.test("the offer advises no alert on silence that a plot would refuse", async () => {
+  await using server = await start();
+  await server.publish(
+    ["zigbee2mqtt/hall", { temperature: 21 }],
+    ["attic/window", { temperature: 9, linkquality: 40 }],
+    ["barn/probe", { temperature: 4 }],
+  );
+  const [{ unwatched }] = (await new Site(server).offer()).alerts;
+  const told = (advice: RegExp) =>
+    unwatched.filter(({ reason }) => advice.test(reason))
+      .flatMap(({ devices }) => devices.map(({ id }) => id)).sort();
+  assert.deepEqual(told(/availability\.enabled/), ["attic/window", "zigbee2mqtt/hall"]);
+  assert.deepEqual(told(/alert on silence/), ["barn/probe"]);
+});
+
 Deno.test("a login with scopes gets no offer, and one for a table alone sees no announcement", async () => {
   await using server = new InProcessServer({
     editsFile: "edits.yaml",

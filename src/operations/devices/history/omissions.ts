@@ -23,7 +23,8 @@ export const REASONS = {
   sleeps: "They sleep, so it is usual that they are offline.",
   zigbee: "Zigbee2MQTT does not say when they die. Set availability.enabled to true in its " +
     "configuration.yaml, and press Keep history again.",
-  noStatus: "They have no status topic of their own. If they report regularly, add an alert on " +
+  noStatus:
+    "They have no status topic of their own. If they send JSON regularly, add an alert on " +
     "silence at one of their plots.",
 } as const;
 

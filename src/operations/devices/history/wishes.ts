@@ -22,6 +22,7 @@ import { isStatus, statusIn } from "../message.ts";
 import { fieldName, Rank } from "../ranking.ts";
 import { type LineValue, readingOf, valuesOf } from "../shown_values.ts";
 import { isSign } from "../signs.ts";
+import { looksLikeZigbee } from "../zigbee.ts";
 import type { AlertKind } from "./answers.ts";
 import {
   announcedAlarm,
@@ -273,6 +274,10 @@ export class LineWishes {
       } as const;
       if (value) return void this.alerts.push({ kind: "dead", value, condition });
     }
-    return devices.some(({ isZigbee }) => isZigbee) ? REASONS.zigbee : REASONS.noStatus;
+    const isZigbee = devices.some(({ isZigbee }) => isZigbee) || looksLikeZigbee(
+      sources.map(({ topic }) => topic),
+      sources.flatMap((source) => source.values().map(({ field }) => field)),
+    );
+    return isZigbee ? REASONS.zigbee : REASONS.noStatus;
   }
 }
