@@ -77,7 +77,7 @@ channels:
 #     - filter: zigbee2mqtt/+
 #       table: zigbee
 #       levels: {device: 2}
-#       columns: {temperature: REAL, humidity: REAL, battery: REAL}
+#       columns: {temperature: REAL, humidity: REAL, battery: REAL, linkquality: INTEGER}
 #       retention_period: 30d
 #       qos0_commit_interval: 30s # spares an SD card; a crash loses up to 30 s of QoS 0 readings
 #       rollups:
