@@ -10,11 +10,12 @@ import type { AppendChannel } from "../channels/append/channel.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
 import {
+  listAsRequeued,
   type Returning,
   storeGroupPositions,
   unfinishedDeliveries,
 } from "../share/unfinished_deliveries.ts";
-import { NO_SESSION, sessionRecord } from "../session/session_record.ts";
+import { sessionRecord } from "../session/session_record.ts";
 
 /**
  * Replaces a client's old session with a new one, in a way that can be undone until the CONNACK is
@@ -122,7 +123,6 @@ export class Replacing {
 
   undo(): Promise<void> {
     this.old.lifetime.frozen = false;
-    for (const { group, offset } of this.rows) group.rowStale(offset);
     this.unlock();
     return Promise.resolve();
   }
@@ -165,9 +165,8 @@ async function storeReturns(
   const rows = unfinishedDeliveries(old).returning
     .filter(({ group }) => group.kept && !deletedGroups.includes(group.name));
   if (rows.length === 0) return rows;
-  const returned = rows.map(({ group, offset }) => ({ group: group.name, offset }));
   try {
-    await store.end(NO_SESSION, "answering", { end: [], returned });
+    await listAsRequeued(rows, store, "answering");
     return rows;
   } catch (error) {
     // Storage is full, including its reserve. The deliveries are dropped with the session, and

@@ -221,7 +221,7 @@ export class SessionTeardown {
     for (const returning of unfinished.returning) {
       const { group, offset, bytes } = returning;
       if (
-        group.kept && group.size > 0 && !ended.includes(group.name) && stored.delete(key(returning))
+        group.kept && group.size > 0 && !ended.includes(group.name) && stored.has(key(returning))
       ) {
         group.giveBack(offset, bytes);
         continue;
@@ -233,13 +233,11 @@ export class SessionTeardown {
       }
       group.finished(offset);
     }
-    for (const row of rows) if (stored.has(key(row))) row.group.rowStale(row.offset);
     for (const { group, offset } of unfinished.dropped) {
       counters.shareDropped("member_ended");
       group.finished(offset);
     }
     for (const { group, offset } of unfinished.delivered) group.finished(offset);
-    session.rows?.log.cancelAssignments();
     shares.ended(ended);
     for (const name of groups) shares.leave(session, name);
   }

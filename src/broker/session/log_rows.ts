@@ -54,8 +54,9 @@ export interface AssigningGroup {
   storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void>;
   /** Requeues a message in memory. Storage must already list it as requeued. */
   giveBack(offset: Offset, bytes: number): void;
-  /** Storage lists the message as requeued, and should no longer. */
-  rowStale(offset: Offset): void;
+  /** These two surround a write that lists a message in flight as requeued. */
+  listing(offset: Offset): void;
+  listingStored(offset: Offset): void;
   /** Returns the options with which `session` joined, for a resend. */
   options(
     session: Session,
@@ -66,8 +67,6 @@ export interface AssigningGroup {
 export interface GroupAssignment {
   readonly group: AssigningGroup;
   readonly offset: Offset;
-  /** Storage lists the message as requeued. The write of the assignment deletes that row. */
-  readonly returned: boolean;
 }
 
 export interface GroupDelivery {
@@ -302,8 +301,6 @@ export class LogRows implements WindowSource {
       cursor,
       acknowledgedRanges: this.#acknowledgedRanges(cursor),
       groups: [...groupCursors].map(([{ name }, cursor]) => ({ name, cursor })),
-      taken: changes.assignments.filter(({ group, returned }) => returned && group.kept)
-        .map(({ group, offset }) => ({ group: group.name, offset })),
     };
   }
 
@@ -340,16 +337,6 @@ export class LogRows implements WindowSource {
 
   ofGroups(): GroupDelivery[] {
     return [...this.#out.values()].filter((each) => each.group !== undefined);
-  }
-
-  /**
-   * Cancels the assignments that an ended session has not stored. Their write would have deleted
-   * the rows that list messages as requeued, so the groups must do that.
-   */
-  cancelAssignments(): void {
-    for (const { group, offset, returned } of this.writer.changes.assignments.splice(0)) {
-      if (returned) group.rowStale(offset);
-    }
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Session } from "../session/session.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
 import { Member } from "./member.ts";
 import { type GroupDelivery, LOG_ENTRY_BYTES } from "../session/log_rows.ts";
-import { NO_SESSION } from "../session/session_record.ts";
+import { listAsRequeued } from "./unfinished_deliveries.ts";
 
 const CHECKS_PER_TIMEOUT = 8;
 
@@ -101,14 +101,12 @@ export class AckTimeout {
   async #takeStored(session: Session, hung: ClientLink): Promise<void> {
     const { rows } = session;
     const returns = ({ entry, group }: GroupDelivery) => entry.qos === 1 && group.kept;
-    const unacknowledged = rows?.log.ofGroups().filter(returns) ?? [];
-    if (rows === undefined || unacknowledged.length === 0) return;
+    const held = new Set(rows?.log.ofGroups().filter(returns));
+    if (rows === undefined || held.size === 0) return;
     await rows.flush("departed");
-    const returned = unacknowledged.map(({ entry, group }) => ({
-      group: group.name,
-      offset: entry.offset,
-    }));
-    await this.store.end(NO_SESSION, "departed", { end: [], returned });
+    const unacknowledged = rows.log.ofGroups().filter((each) => held.has(each));
+    const messages = unacknowledged.map(({ entry, group }) => ({ group, offset: entry.offset }));
+    await listAsRequeued(messages, this.store, "departed");
     // A member that has reconnected meanwhile has been sent its messages again, and keeps them.
     const away = session.link === undefined || session.link === hung;
     const taken = unacknowledged.filter((each) =>
@@ -116,9 +114,6 @@ export class AckTimeout {
     );
     for (const { entry, group } of taken) {
       group.giveBack(entry.offset, entry.bytes - ENTRY_BYTES - LOG_ENTRY_BYTES);
-    }
-    for (const { entry, group } of new Set(unacknowledged).difference(new Set(taken))) {
-      group.rowStale(entry.offset);
     }
   }
 }

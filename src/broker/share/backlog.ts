@@ -23,7 +23,6 @@ export interface BacklogOwner extends BurstReader, MessageSource, PositionOwner 
 export interface DueDelivery {
   readonly owed: Owed;
   readonly outgoing: Outgoing;
-  readonly returned: boolean;
 }
 
 /**
@@ -173,7 +172,7 @@ export class Backlog implements Borrower {
       // A member sees only some of a channel's records, so their offsets are of no use to it.
       if (message.groupCopy) outgoing.channelOffset = 0;
       const verdict = this.#isOld(offset) ? "expired" : screen(this.owner, outgoing);
-      if (verdict === "send") return { owed, outgoing, returned: this.position.isListed(offset) };
+      if (verdict === "send") return { owed, outgoing };
       this.#drop(verdict === "expired" ? verdict : "not_authorized");
     }
   }

@@ -34,6 +34,9 @@ interface UnfinishedMessages {
  * Stores where a shared subscription group resumes after a restart: a cursor in the broadcast log,
  * and a list of requeued messages. A restart must not skip an unfinished message. So the cursor stays
  * at that message until the message is finished, or until storage lists it as in flight or requeued.
+ *
+ * A listed message stays listed until it is finished, even while a member has it in flight. Writes
+ * can overtake each other, so an earlier removal could undo a later requeue.
  */
 export class BacklogPosition implements Flushable {
   /** As it was last written to storage. */
@@ -53,12 +56,13 @@ export class BacklogPosition implements Flushable {
   /** The offsets that the write under way adds to that list, or removes from it. */
   #inWrite: ReadonlySet<Offset> = NONE;
   /**
-   * The assigned messages that must be listed, so that the cursor can pass a completed QoS 2 message.
-   * They stay listed until they are finished, since an earlier removal could undo a real requeue.
+   * The unfinished messages that a write is listing, or that must be listed so that the cursor can
+   * pass a QoS 2 message.
    */
-  readonly #passed = new Set<Offset>();
+  readonly #toList = new Set<Offset>();
   /** The latest QoS 2 message that no start may queue again once its member's row is deleted. */
   #lastAtQos2: Offset = 0;
+  readonly #unlisting: PositionWrite = { flush: (priority) => this.#flushIfRoom(priority) };
   #dirty = false;
   readonly #writes = new Serial();
 
@@ -81,30 +85,30 @@ export class BacklogPosition implements Flushable {
     this.#cursor = cursor;
   }
 
-  isListed(offset: Offset): boolean {
-    return this.#rows.has(offset);
-  }
-
   /** Storage has listed the message as requeued. */
   listed(offset: Offset): void {
     // The assignment will never be stored, so it no longer holds back the cursor.
     if (this.#assigned.delete(offset)) this.touch();
     this.#rows.add(offset);
-    this.#passed.delete(offset);
+    this.#toList.delete(offset);
   }
 
-  /**
-   * Schedules the removal of a requeued message's row, unless it has meanwhile been requeued again.
-   */
-  rowStale(offset: Offset): void {
+  /** Call it before a write lists an unfinished message, and `listingStored` after that write. */
+  listing(offset: Offset): void {
+    this.#toList.add(offset);
+  }
+
+  listingStored(offset: Offset): void {
+    if (this.#toList.delete(offset)) this.#rows.add(offset);
     if (this.#rows.has(offset)) return;
+    // The message was finished during the write.
     this.#taken.add(offset);
     this.touch();
   }
 
-  /** The write of `window` records the member, and takes a listed message off the list. */
+  /** The next write of `window` records the member. */
   assigned(offset: Offset, window: LogRows): void {
-    if (!this.#rows.delete(offset)) this.#assigned.set(offset, window);
+    if (!this.#rows.has(offset)) this.#assigned.set(offset, window);
   }
 
   assignmentStored(offset: Offset): void {
@@ -138,7 +142,7 @@ export class BacklogPosition implements Flushable {
   }
 
   #unlist(offset: Offset): void {
-    this.#passed.delete(offset);
+    this.#toList.delete(offset);
     if (this.#rows.delete(offset)) this.#taken.add(offset);
   }
 
@@ -149,8 +153,9 @@ export class BacklogPosition implements Flushable {
    * has to be stored first.
    */
   completed({ offset, qos }: WindowEntry, window: LogRows): PositionWrite | undefined {
-    if (qos === 2) this.#lastAtQos2 = Math.max(this.#lastAtQos2, offset);
-    if ((qos < 2 || this.#cursor > offset) && !this.#mayBeListed(offset)) return undefined;
+    if (qos < 2) return this.#mayBeListed(offset) ? this.#unlisting : undefined;
+    this.#lastAtQos2 = Math.max(this.#lastAtQos2, offset);
+    if (this.#cursor > offset && !this.#mayBeListed(offset)) return undefined;
     return { flush: (priority) => this.#storeCompleted(offset, window, priority) };
   }
 
@@ -162,6 +167,10 @@ export class BacklogPosition implements Flushable {
   async #storeCompleted(offset: Offset, window: LogRows, priority: Priority): Promise<void> {
     if (this.cursorWith(window) > offset && !this.#mayBeListed(offset)) return;
     this.#pass(offset);
+    await this.#flushIfRoom(priority);
+  }
+
+  async #flushIfRoom(priority: Priority): Promise<void> {
     try {
       await this.flush(priority);
     } catch (error) {
@@ -187,7 +196,7 @@ export class BacklogPosition implements Flushable {
 
   /** Lets the next write move the cursor beyond `offset`, by listing what is unfinished before it. */
   #pass(offset: Offset): void {
-    for (const each of this.#assigned.keys()) if (each < offset) this.#passed.add(each);
+    for (const each of this.#assigned.keys()) if (each < offset) this.#toList.add(each);
     // A start can leave queued messages before one that is in flight.
     this.queue.requeueBefore(offset);
     this.touch();
@@ -251,23 +260,37 @@ export class BacklogPosition implements Flushable {
   }
 
   async #write(priority: Priority): Promise<void> {
-    const { owner } = this;
+    try {
+      await this.#listUnfinished(priority);
+    } catch (error) {
+      // The second write adds no row, and may make room.
+      if (isAtBound(error)) await this.#storeCursor(priority);
+      throw error;
+    }
+    await this.#storeCursor(priority);
+  }
+
+  async #listUnfinished(priority: Priority): Promise<void> {
     const rowless = [
       ...this.queue.lent.keys(),
       ...this.queue.returned.values().map(({ offset }) => offset),
-      ...this.#assigned.keys().filter((offset) => this.#passed.has(offset)),
+      ...this.#assigned.keys().filter((offset) => this.#toList.has(offset)),
     ].filter((offset) => !this.#rows.has(offset));
-    if (rowless.length > 0) {
-      this.#inWrite = new Set(rowless);
-      const returned = rowless.map((offset) => ({ group: owner.name, offset }));
-      await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
-      for (const offset of rowless) {
-        if (this.#needsRow(offset)) this.#rows.add(offset);
-        else this.#taken.add(offset);
-      }
-    }
+    if (rowless.length === 0) return;
+    this.#inWrite = new Set(rowless);
+    for (const offset of rowless) this.listing(offset);
+    const returned = rowless.map((offset) => ({ group: this.owner.name, offset }));
+    await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
+    for (const offset of rowless) this.listingStored(offset);
+  }
+
+  /** Also takes the finished messages off the list. */
+  async #storeCursor(priority: Priority): Promise<void> {
+    const { owner } = this;
     const carrier = owner.carrier();
-    if (carrier === undefined || !owner.kept) return;
+    if (!owner.kept) return;
+    // All members are being replaced, which may yet be undone.
+    if (carrier === undefined) return this.#taken.size > 0 ? this.touch() : undefined;
     const taken = this.#inWrite = this.#taken;
     this.#taken = new Set();
     const cursor = this.cursorWith(undefined);
@@ -288,16 +311,11 @@ export class BacklogPosition implements Flushable {
     }
   }
 
-  #needsRow(offset: Offset): boolean {
-    return this.queue.lent.has(offset) || this.#passed.has(offset) ||
-      this.queue.returned.values().some((owed) => owed.offset === offset);
-  }
-
   clear(): void {
     this.#rows.clear();
     this.#taken = new Set();
     this.#assigned.clear();
-    this.#passed.clear();
+    this.#toList.clear();
     this.#dirty = false;
     this.drain.remove(this);
   }

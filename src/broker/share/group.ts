@@ -372,7 +372,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   }
 
   #sendStored(member: Member, due: DueDelivery): void {
-    const { outgoing, outgoing: { offset }, returned } = due;
+    const { outgoing, outgoing: { offset } } = due;
     const qos = qosOf(this, outgoing.message, member);
     if (qos === 0 || !member.kept) {
       this.backlog.lentTo(due, qos === 1);
@@ -382,7 +382,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     }
     const { log } = member.session.rows!;
     this.backlog.assignTo(log, due);
-    outgoing.assignment = { group: this, offset, returned };
+    outgoing.assignment = { group: this, offset };
     send(this, member.session, outgoing, member.grant, log);
   }
 
@@ -421,8 +421,12 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.pump();
   }
 
-  rowStale(offset: Offset): void {
-    this.backlog.position.rowStale(offset);
+  listing(offset: Offset): void {
+    this.backlog.position.listing(offset);
+  }
+
+  listingStored(offset: Offset): void {
+    this.backlog.position.listingStored(offset);
   }
 
   lost(): void {

@@ -1,7 +1,8 @@
-import type { Priority } from "../../storage/contract.ts";
+import type { Priority, SessionStore } from "../../storage/contract.ts";
 import { type Offset, recordSize } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
-import type { AssigningGroup } from "../session/log_rows.ts";
+import type { AssigningGroup, GroupAssignment } from "../session/log_rows.ts";
+import { NO_SESSION } from "../session/session_record.ts";
 
 /**
  * A shared-subscription message that was still in flight when the subscriber's session ended. If it
@@ -42,6 +43,18 @@ export function unfinishedDeliveries(session: Session): UnfinishedDeliveries {
     else delivered.push(delivery);
   }
   return { returning, dropped, delivered, awaited: session.rows?.log.awaitedGroups ?? [] };
+}
+
+/** Lists messages in storage as requeued, while their member still has them in flight. */
+export async function listAsRequeued(
+  messages: readonly GroupAssignment[],
+  store: SessionStore,
+  priority: Priority,
+): Promise<void> {
+  for (const { group, offset } of messages) group.listing(offset);
+  const returned = messages.map(({ group, offset }) => ({ group: group.name, offset }));
+  await store.end(NO_SESSION, priority, { end: [], returned });
+  for (const { group, offset } of messages) group.listingStored(offset);
 }
 
 /**

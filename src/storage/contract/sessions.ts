@@ -170,10 +170,7 @@ export interface WindowChange {
    * higher priority may have ended the group meanwhile, so an absent one is skipped, also in `taken`.
    */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
-  /**
-   * The messages that this session takes over from members of a group who left without
-   * acknowledging them. Each is removed from its group's `returned`.
-   */
+  /** The messages to remove from their groups' `returned`. */
   readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
 }
 
