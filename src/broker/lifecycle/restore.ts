@@ -205,6 +205,10 @@ export class Restoration {
     for (const rows of this.#inFlight.values()) {
       for (const { session, row } of rows) this.#endWithoutMessage(session, row);
     }
+    // A finished message can leave the log before it leaves its group's list.
+    for (const [offset, groups] of this.#returned) {
+      for (const { position } of groups) position.listingStored(offset);
+    }
   }
 
   /** At QoS 2, a PUBREL is still sent so that the client frees the packet identifier. */
@@ -277,6 +281,7 @@ export class Restoration {
     if (this.#groups.isEmpty) return 0;
     const since = this.context.clock.monotonic() - this.#ageMs(message.timestamp);
     const listed = this.#returned.get(offset);
+    this.#returned.delete(offset);
     for (const group of listed ?? []) {
       if (sent.has(group.name)) group.backlog.position.listed(offset);
     }

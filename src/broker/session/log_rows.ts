@@ -28,6 +28,18 @@ export interface StoredQueue {
   roomMade(): void;
 }
 
+/** Where a shared subscription resumes after a restart. `BacklogPosition` explains each method. */
+export interface GroupPosition {
+  cursorWith(rows: LogRows): Offset;
+  assignmentStored(offset: Offset): void;
+  cursorStored(cursor: Offset): void;
+  mayBeListed(offset: Offset): boolean;
+  completed(entry: WindowEntry, rows: LogRows): PositionWrite | undefined;
+  storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void>;
+  listing(offset: Offset): void;
+  listingStored(offset: Offset): void;
+}
+
 /** A shared subscription, which a member's session tells what became of each stored message. */
 export interface AssigningGroup {
   readonly name: string;
@@ -35,28 +47,11 @@ export interface AssigningGroup {
   readonly kept: boolean;
   readonly size: number;
   readonly connected: boolean;
-  /**
-   * Returns the offset at which the group must resume after a crash. Messages that storage lists as
-   * in flight or requeued are restored separately, and so are `rows`, which share the write.
-   */
-  cursorWith(rows: LogRows): Offset;
-  /** Storage has recorded which member has the message at `offset`. */
-  assignmentStored(offset: Offset): void;
-  cursorStored(cursor: Offset): void;
+  readonly position: GroupPosition;
   /** The message was acknowledged, or dropped with the member's session. */
   finished(offset: Offset): void;
-  /**
-   * The finished message was acknowledged, so no start should queue it again. If this returns a
-   * position, the write that deletes the message's row must wait for that, and carry the group's cursor.
-   */
-  completed(entry: WindowEntry, rows: LogRows): PositionWrite | undefined;
-  /** Takes the place of those positions if the session ends. `sent` are its open QoS 2 messages. */
-  storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void>;
   /** Requeues a message in memory. Storage must already list it as requeued. */
   giveBack(offset: Offset, bytes: number): void;
-  /** These two surround a write that lists a message in flight as requeued. */
-  listing(offset: Offset): void;
-  listingStored(offset: Offset): void;
   /** Returns the options with which `session` joined, for a resend. */
   options(
     session: Session,
@@ -193,11 +188,18 @@ export class LogRows implements WindowSource {
     const { group } = out;
     if (group === undefined) return this.queue.settle(entry.offset);
     group.finished(entry.offset);
-    if (!this.session.keepsRows) return;
-    const position = group.completed(entry, this);
-    if (position === undefined) return;
-    this.writer.storeFirst(position);
-    (this.writer.changes.groups ??= new Set()).add(group);
+    if (this.session.keepsRows && group.kept) this.#storeWithGroup(entry, group);
+  }
+
+  /** Lets the write that deletes the row carry what keeps a start from queueing the message again. */
+  #storeWithGroup(entry: WindowEntry, group: AssigningGroup): void {
+    const { offset } = entry;
+    const { changes } = this.writer;
+    const first = group.position.completed(entry, this);
+    if (group.position.mayBeListed(offset)) changes.taken.push({ group: group.name, offset });
+    else if (first === undefined) return;
+    if (first !== undefined) this.writer.storeFirst(first);
+    (changes.groups ??= new Set()).add(group);
     (this.#awaitedGroups ??= new Set()).add(group);
   }
 
@@ -286,7 +288,7 @@ export class LogRows implements WindowSource {
     const cursors = new Map<AssigningGroup, Offset>();
     const { assignments, groups = [] } = this.writer.changes;
     for (const group of [...assignments.map(({ group }) => group), ...groups]) {
-      if (group.kept && !cursors.has(group)) cursors.set(group, group.cursorWith(this));
+      if (group.kept && !cursors.has(group)) cursors.set(group, group.position.cursorWith(this));
     }
     return cursors;
   }
@@ -301,14 +303,15 @@ export class LogRows implements WindowSource {
       cursor,
       acknowledgedRanges: this.#acknowledgedRanges(cursor),
       groups: [...groupCursors].map(([{ name }, cursor]) => ({ name, cursor })),
+      taken: changes.taken,
     };
   }
 
   stored(changes: RowChanges, cursor: Offset, groupCursors: ReadonlyMap<AssigningGroup, Offset>) {
     this.queue.cursor = cursor;
     this.freeRoomOf(changes);
-    for (const { group, offset } of changes.assignments) group.assignmentStored(offset);
-    for (const [group, cursor] of groupCursors) group.cursorStored(cursor);
+    for (const { group, offset } of changes.assignments) group.position.assignmentStored(offset);
+    for (const [group, cursor] of groupCursors) group.position.cursorStored(cursor);
     if (this.writer.changes.groups === undefined) this.#awaitedGroups = undefined;
   }
 

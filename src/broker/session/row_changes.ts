@@ -21,6 +21,8 @@ export class RowChanges {
   readonly put = new Map<number, InFlight>();
   readonly drop: { packetId: number; offset: Offset }[] = [];
   readonly assignments: GroupAssignment[] = [];
+  /** The acknowledged messages that their groups may list as requeued. */
+  readonly taken: { group: string; offset: Offset }[] = [];
   /**
    * The PUBRECs in order of arrival. Their PUBRELs must be sent in the same order (MQTT-4.6.0-4).
    */
@@ -50,6 +52,7 @@ export class RowChanges {
     for (const [packetId, row] of later.put) this.put.set(packetId, row);
     this.drop.push(...later.drop);
     this.assignments.push(...later.assignments);
+    this.taken.push(...later.taken);
     this.receipts.push(...later.receipts);
     for (const origin of later.origins ?? []) (this.origins ??= new Set()).add(origin);
     for (const group of later.groups ?? []) (this.groups ??= new Set()).add(group);

@@ -4,7 +4,7 @@ import type { Offset } from "../../storage/record.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import type { OwedList } from "../broadcast/owed.ts";
 import type { AckDrain, Flushable } from "../drain.ts";
-import type { LogRows } from "../session/log_rows.ts";
+import type { GroupPosition, LogRows } from "../session/log_rows.ts";
 import type { PositionWrite } from "../session/row_changes.ts";
 import { NO_SESSION } from "../session/session_record.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -38,7 +38,7 @@ interface UnfinishedMessages {
  * A listed message stays listed until it is finished, even while a member has it in flight. Writes
  * can overtake each other, so an earlier removal could undo a later requeue.
  */
-export class BacklogPosition implements Flushable {
+export class BacklogPosition implements Flushable, GroupPosition {
   /** As it was last written to storage. */
   #cursor: Offset = 0;
   /** The offsets of the messages that storage lists as requeued. */
@@ -62,7 +62,6 @@ export class BacklogPosition implements Flushable {
   readonly #toList = new Set<Offset>();
   /** The latest QoS 2 message that no start may queue again once its member's row is deleted. */
   #lastAtQos2: Offset = 0;
-  readonly #unlisting: PositionWrite = { flush: (priority) => this.#flushIfRoom(priority) };
   #dirty = false;
   readonly #writes = new Serial();
 
@@ -98,10 +97,11 @@ export class BacklogPosition implements Flushable {
     this.#toList.add(offset);
   }
 
+  /** Also called by a start, for a listed message that is no longer in the log. */
   listingStored(offset: Offset): void {
     if (this.#toList.delete(offset)) this.#rows.add(offset);
     if (this.#rows.has(offset)) return;
-    // The message was finished during the write.
+    // The message has been finished meanwhile.
     this.#taken.add(offset);
     this.touch();
   }
@@ -111,6 +111,7 @@ export class BacklogPosition implements Flushable {
     if (!this.#rows.has(offset)) this.#assigned.set(offset, window);
   }
 
+  /** Storage has recorded which member has the message. */
   assignmentStored(offset: Offset): void {
     this.#assigned.delete(offset);
   }
@@ -146,31 +147,27 @@ export class BacklogPosition implements Flushable {
     if (this.#rows.delete(offset)) this.#taken.add(offset);
   }
 
-  /**
-   * Called after `finished` for a message whose row `window` is about to delete. A start would queue
-   * the message again if it were listed as requeued then, or if the cursor were before it. At QoS 1
-   * the cursor is not awaited, since it is behind most of the time. Returns undefined if nothing
-   * has to be stored first.
-   */
-  completed({ offset, qos }: WindowEntry, window: LogRows): PositionWrite | undefined {
-    if (qos < 2) return this.#mayBeListed(offset) ? this.#unlisting : undefined;
-    this.#lastAtQos2 = Math.max(this.#lastAtQos2, offset);
-    if (this.#cursor > offset && !this.#mayBeListed(offset)) return undefined;
-    return { flush: (priority) => this.#storeCompleted(offset, window, priority) };
+  /** True if storage may still list the finished message. */
+  mayBeListed(offset: Offset): boolean {
+    return this.#taken.has(offset) || this.#inWrite.has(offset);
   }
 
-  #mayBeListed(offset: Offset): boolean {
-    return this.#taken.has(offset) || this.#inWrite.has(offset);
+  /**
+   * Called after `finished` for a message whose row and listing `window` is about to delete. A start
+   * would queue the message again if a write listed it afterwards, or if the cursor were before it.
+   * At QoS 1 the cursor is not awaited, since it is behind most of the time. Returns undefined if
+   * nothing has to be stored first.
+   */
+  completed({ offset, qos }: WindowEntry, window: LogRows): PositionWrite | undefined {
+    if (qos === 2) this.#lastAtQos2 = Math.max(this.#lastAtQos2, offset);
+    if ((qos < 2 || this.#cursor > offset) && !this.#inWrite.has(offset)) return undefined;
+    return { flush: (priority) => this.#storeCompleted(offset, window, priority) };
   }
 
   /** Writes nothing if it is enough that `window` stores the cursor with its rows. */
   async #storeCompleted(offset: Offset, window: LogRows, priority: Priority): Promise<void> {
-    if (this.cursorWith(window) > offset && !this.#mayBeListed(offset)) return;
+    if (this.cursorWith(window) > offset && !this.#inWrite.has(offset)) return;
     this.#pass(offset);
-    await this.#flushIfRoom(priority);
-  }
-
-  async #flushIfRoom(priority: Priority): Promise<void> {
     try {
       await this.flush(priority);
     } catch (error) {

@@ -1,4 +1,4 @@
-import type { Priority, StoredSubscription } from "../../storage/contract.ts";
+import type { StoredSubscription } from "../../storage/contract.ts";
 import type { BorrowedMessage, Message, Offset } from "../../storage/record.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
 import type { Context } from "../context.ts";
@@ -15,8 +15,7 @@ import { LiveBacklog } from "./live_backlog.ts";
 import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { AckTimeout } from "./ack_timeout.ts";
-import type { AssigningGroup, LogRows } from "../session/log_rows.ts";
-import type { PositionWrite } from "../session/row_changes.ts";
+import type { AssigningGroup, GroupPosition } from "../session/log_rows.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import { admitReceiver, fitsPacket, qosOf, screen, send } from "../session/sending.ts";
 
@@ -392,41 +391,17 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     if (typeof sent === "object" && sent.qos === 2) this.members.sentAtQos2(member, sent);
   }
 
-  cursorWith(window: LogRows): Offset {
-    return this.backlog.position.cursorWith(window);
-  }
-
-  assignmentStored(offset: Offset): void {
-    this.backlog.position.assignmentStored(offset);
-  }
-
-  cursorStored(cursor: Offset): void {
-    this.backlog.position.cursorStored(cursor);
+  get position(): GroupPosition {
+    return this.backlog.position;
   }
 
   finished(offset: Offset): void {
     this.backlog.finished(offset);
   }
 
-  completed(entry: WindowEntry, window: LogRows): PositionWrite | undefined {
-    return this.kept ? this.backlog.position.completed(entry, window) : undefined;
-  }
-
-  storeBeforeEnd(sent: readonly Offset[], priority: Priority): Promise<void> {
-    return this.backlog.position.storeBeforeEnd(sent, priority);
-  }
-
   giveBack(offset: Offset, bytes: number): void {
     this.backlog.giveBack(offset, bytes);
     this.pump();
-  }
-
-  listing(offset: Offset): void {
-    this.backlog.position.listing(offset);
-  }
-
-  listingStored(offset: Offset): void {
-    this.backlog.position.listingStored(offset);
   }
 
   lost(): void {

@@ -51,10 +51,10 @@ export async function listAsRequeued(
   store: SessionStore,
   priority: Priority,
 ): Promise<void> {
-  for (const { group, offset } of messages) group.listing(offset);
+  for (const { group, offset } of messages) group.position.listing(offset);
   const returned = messages.map(({ group, offset }) => ({ group: group.name, offset }));
   await store.end(NO_SESSION, priority, { end: [], returned });
-  for (const { group, offset } of messages) group.listingStored(offset);
+  for (const { group, offset } of messages) group.position.listingStored(offset);
 }
 
 /**
@@ -72,7 +72,7 @@ export async function storeGroupPositions(
     .filter(({ kept, name }) => kept && !ending.includes(name));
   await Promise.all(
     groups.map((group) =>
-      group.storeBeforeEnd(sent.get(group)?.map(({ offset }) => offset) ?? [], priority)
+      group.position.storeBeforeEnd(sent.get(group)?.map(({ offset }) => offset) ?? [], priority)
     ),
   );
 }

@@ -103,6 +103,35 @@ overBoth(
   ["sqlite"],
 );
 
+overBoth("a start unlists a requeued message that is no longer in the log", {}, async (house) => {
+  await absentMember(house);
+  const { holder, packetId } = await passedOn(house, 1);
+  house.faults.refuse("sessions.change");
+  await holder.puback(packetId);
+  await nothingMore(holder);
+  await house.time.pass(1_000);
+  await house.settled();
+  await using killed = await house.killed();
+  assert.equal(listed(killed).length, 1);
+  await killed.restart();
+  assert.deepEqual(listed(killed), []);
+}, ["sqlite"]);
+
+overBoth("the write of an acknowledgement unlists its message itself", {}, async (house) => {
+  await absentMember(house);
+  const { holder, packetId } = await passedOn(house, 1);
+  const sessions = [...house.providers.values()][0].sessions();
+  const { change } = sessions;
+  const writers: string[] = [];
+  sessions.change = (...values) => {
+    writers.push(values[0].clientId);
+    return change.apply(sessions, values);
+  };
+  await holder.puback(packetId);
+  await holder.disconnect();
+  assert.deepEqual([writers, listed(house)], [["m1"], []]);
+}, ["sqlite"]);
+
 overBoth("a finished message is unlisted although no other can be listed", {}, async (house) => {
   await absentMember(house);
   const { holder, packetId } = await passedOn(house, 1);
@@ -115,6 +144,6 @@ overBoth("a finished message is unlisted although no other can be listed", {}, a
   await published(writer, "t", "lent");
   await clean.expectPublish("t", "lent");
   await holder.puback(packetId);
-  await holder.disconnect();
+  await ends(holder);
   assert.deepEqual(listed(house), []);
 }, ["sqlite"]);
