@@ -58,7 +58,8 @@ const SQL = {
     `WITH founded AS (INSERT INTO share_groups VALUES ($1, $2) ON CONFLICT DO NOTHING RETURNING name)
     INSERT INTO share_returned SELECT name, unnest($3::bigint[]) FROM founded ON CONFLICT DO NOTHING`,
   advanceGroup: "UPDATE share_groups SET cursor = greatest(cursor, $2) WHERE name = $1",
-  takeReturned: 'DELETE FROM share_returned WHERE share_group = $1 AND "offset" = $2',
+  takeReturned: "DELETE FROM share_returned WHERE " +
+    keyed("share_returned", 'share_group = one AND "offset" = two', "$1::text[]", "$2::bigint[]"),
   // A write of higher priority may have ended the group meanwhile.
   giveBack: `INSERT INTO share_returned SELECT * FROM ${
     unnest(1, ["text", "bigint"])
@@ -208,7 +209,7 @@ function changeWindow(change: WindowChange, now: bigint): Statement[] {
       ...demand(Raised.Refused, `the window of session "${clientId}" is full`, SQL.fits, clientId),
     ),
     ...groups.map(({ name, cursor }): Statement => [SQL.advanceGroup, name, cursor]),
-    ...taken.map(({ group, offset }): Statement => [SQL.takeReturned, group, offset]),
+    ...forAny(taken, SQL.takeReturned, ...columnsOf(taken, "group", "offset")),
   ];
   if (cursor === undefined) return statements;
   const reader = sessionReader(clientId);
