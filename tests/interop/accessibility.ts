@@ -24,12 +24,22 @@ const CLICKABLE = `[...document.querySelectorAll("#page *")].filter((each) =>
   each.checkVisibility() && !each.disabled &&
   (each.onclick || each.matches("a[href], button, input, select")))`;
 
-/** Presses Tab once round the page, and fails if the focus has missed something clickable. */
+const MISSED = `${CLICKABLE}.filter((each) => !each.wasReached).map((each) => each.outerHTML)`;
+
+/**
+ * Presses Tab round the page, and fails if the focus has missed something clickable. For a screenshot,
+ * Chromium may shrink the window for a moment. Lines then go and come back, which takes a further round.
+ */
 export async function assertKeyboardReachesAll(browser: Browser): Promise<void> {
-  const stops = await browser.evaluate<number>(`
-    addEventListener("focusin", ({ target }) => target.wasReached = true);
-    ${CLICKABLE}.length + document.querySelectorAll("[tabindex]").length`);
-  for (let i = 0; i < stops + 2; i++) await browser.press("Tab");
-  const missed = `${CLICKABLE}.filter((each) => !each.wasReached).map((each) => each.outerHTML)`;
-  assert.deepEqual(await browser.evaluate(missed), []);
+  await browser.evaluate(`addEventListener("focusin", ({ target }) => target.wasReached = true)`);
+  let missed: string[] = [];
+  for (let round = 0; round < 3; round++) {
+    const stops = await browser.evaluate<number>(
+      `${CLICKABLE}.length + document.querySelectorAll("[tabindex]").length`,
+    );
+    for (let i = 0; i < stops + 2; i++) await browser.press("Tab");
+    missed = await browser.evaluate(MISSED);
+    if (missed.length === 0) break;
+  }
+  assert.deepEqual(missed, []);
 }
