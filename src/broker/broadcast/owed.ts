@@ -273,18 +273,6 @@ export class OwedList {
     }
     return count;
   }
-
-  values(): Owed[] {
-    const values: Owed[] = [];
-    let from = this.#head;
-    for (const piece of this.#pieces) {
-      for (let at = from; at < piece.length; at += 2) {
-        values.push({ offset: piece[at], bytes: piece[at + 1] });
-      }
-      from = 0;
-    }
-    return values;
-  }
 }
 
 function ownCopy(piece: number[]): number[] {

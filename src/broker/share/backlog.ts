@@ -196,6 +196,7 @@ export class Backlog implements Borrower {
   #left(owed: Owed): Owed {
     this.#since.delete(owed.offset);
     this.atOnce.delete(owed.offset);
+    this.position.dequeued(owed.offset);
     this.#loan.taken();
     return owed;
   }
@@ -249,6 +250,7 @@ export class Backlog implements Borrower {
     while ((this.owed.firstOffset ?? offset) < offset) {
       const owed = this.owed.shift();
       this.returned.insert(owed);
+      this.position.requeued(owed.offset);
       this.returned.expires(this.broadcastLog.expiries.of(owed.offset, this.atOnce));
     }
   }
@@ -258,6 +260,7 @@ export class Backlog implements Borrower {
     if (owed === undefined) return;
     this.lent.delete(offset);
     this.returned.insert(owed);
+    this.position.requeued(offset);
     this.#added(this.returned, owed);
     this.position.touch();
   }

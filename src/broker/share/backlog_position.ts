@@ -25,7 +25,6 @@ export interface PositionOwner {
 /** The group's unfinished messages, except those that a persistent session has. */
 interface UnfinishedMessages {
   readonly owed: OwedList;
-  readonly returned: OwedList;
   readonly lent: ReadonlyMap<Offset, unknown>;
   requeueBefore(offset: Offset): void;
 }
@@ -43,6 +42,8 @@ export class BacklogPosition implements Flushable, GroupPosition {
   #cursor: Offset = 0;
   /** The offsets of the messages that storage lists as requeued. */
   readonly #rows = new Set<Offset>();
+  /** The requeued messages that storage does not list yet. Each write reads all of them. */
+  readonly #awaitingRows = new Set<Offset>();
   /**
    * Maps a message's offset to the in-flight window of the group member that was given the message.
    * An entry stays only until storage has recorded which member has the message.
@@ -84,11 +85,25 @@ export class BacklogPosition implements Flushable, GroupPosition {
     this.#cursor = cursor;
   }
 
+  /** The message is back in the queue, whether or not storage lists it. */
+  requeued(offset: Offset): void {
+    if (!this.#rows.has(offset)) this.#awaitingRows.add(offset);
+  }
+
+  dequeued(offset: Offset): void {
+    this.#awaitingRows.delete(offset);
+  }
+
   /** Storage has listed the message as requeued. */
   listed(offset: Offset): void {
     // The assignment will never be stored, so it no longer holds back the cursor.
     if (this.#assigned.delete(offset)) this.touch();
+    this.#addRow(offset);
+  }
+
+  #addRow(offset: Offset): void {
     this.#rows.add(offset);
+    this.#awaitingRows.delete(offset);
     this.#toList.delete(offset);
   }
 
@@ -99,7 +114,7 @@ export class BacklogPosition implements Flushable, GroupPosition {
 
   /** Also called by a start, for a listed message that is no longer in the log. */
   listingStored(offset: Offset): void {
-    if (this.#toList.delete(offset)) this.#rows.add(offset);
+    if (this.#toList.has(offset)) this.#addRow(offset);
     if (this.#rows.has(offset)) return;
     // The message has been finished meanwhile.
     this.#taken.add(offset);
@@ -227,9 +242,7 @@ export class BacklogPosition implements Flushable, GroupPosition {
     for (const offset of this.queue.lent.keys()) {
       if (!this.#rows.has(offset) && offset < cursor) cursor = offset;
     }
-    for (const { offset } of this.queue.returned.values()) {
-      if (!this.#rows.has(offset) && offset < cursor) cursor = offset;
-    }
+    for (const offset of this.#awaitingRows) if (offset < cursor) cursor = offset;
     return Math.max(cursor, this.#cursor);
   }
 
@@ -270,7 +283,7 @@ export class BacklogPosition implements Flushable, GroupPosition {
   async #listUnfinished(priority: Priority): Promise<void> {
     const rowless = [
       ...this.queue.lent.keys(),
-      ...this.queue.returned.values().map(({ offset }) => offset),
+      ...this.#awaitingRows,
       ...this.#assigned.keys().filter((offset) => this.#toList.has(offset)),
     ].filter((offset) => !this.#rows.has(offset));
     if (rowless.length === 0) return;

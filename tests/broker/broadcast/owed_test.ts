@@ -25,7 +25,7 @@ Deno.test("what is reported late is due in the order of storage all the same", (
   assert.equal(list.shift().offset, 1);
   // What was taken is behind the list's head, and nothing to be sorted among.
   list.push({ offset: 1, bytes: BYTES });
-  assert.deepEqual(list.values().map(({ offset }) => offset), [1, 2, 3, 4, 5]);
+  assert.deepEqual([...list.offsets()], [1, 2, 3, 4, 5]);
   assert.equal(list.first?.offset, 1);
 });
 
@@ -40,10 +40,10 @@ Deno.test("a list knows if another one holds its oldest messages", async () => {
   await fc.assert(
     fc.property(queue, queue, offset, (one, two, count) => {
       const [list, other] = [made(one), made(two)];
-      const held = new Set(other.values().map(({ offset }) => offset));
+      const held = new Set(other.offsets());
       assert.equal(
         list.beginsWithin(other, count * charged({ offset: 0, bytes: BYTES })),
-        list.values().slice(0, count).every(({ offset }) => held.has(offset)),
+        list.offsets().take(count).every((offset) => held.has(offset)),
       );
     }),
     { seed: 1, numRuns: 200 },
@@ -54,7 +54,7 @@ Deno.test("an emptied list takes whatever comes next", () => {
   const list = listOf(7);
   list.shift();
   list.push({ offset: 3, bytes: BYTES });
-  assert.deepEqual(list.values().map(({ offset }) => offset), [3]);
+  assert.deepEqual([...list.offsets()], [3]);
 });
 
 Deno.test("what is owed is taken in order, however it came and went", () => {
@@ -85,7 +85,8 @@ Deno.test("what is owed is taken in order, however it came and went", () => {
       assert.equal(list.length, expected.length);
       assert.equal(list.bytes, expected.reduce((sum, each) => sum + charged(each), 0));
     }
-    assert.deepEqual(list.values(), expected);
+    assert.deepEqual([...list.offsets()], expected.map(({ offset }) => offset));
+    assert.deepEqual(Array.from(expected, () => list.shift()), expected);
   }
 });
 

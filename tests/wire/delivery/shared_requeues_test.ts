@@ -147,3 +147,39 @@ overBoth("a finished message is unlisted although no other can be listed", {}, a
   await ends(holder);
   assert.deepEqual(listed(house), []);
 }, ["sqlite"]);
+
+/** Publishes `x` to a member without a persistent session, which leaves without an answer. */
+async function lentAndReturned(house: House): Promise<void> {
+  using writer = await house.client({ clientId: "w" });
+  using clean = await house.client({ clientId: "clean" });
+  await subscribed(clean, GROUP, 1);
+  await published(writer, "t", "x");
+  await clean.expectPublish("t", "x");
+  await clean.disconnect();
+  await until("the session's end", () => house.broker.sessions.get("clean") === undefined);
+}
+
+overBoth("a requeued message outlives a kill while it cannot be listed", {}, async (house) => {
+  await absentMember(house);
+  house.faults.refuse("sessions.end", "full");
+  await lentAndReturned(house);
+  await house.time.pass(1_000);
+  await house.settled();
+  await using killed = await house.killed();
+  assert.deepEqual(listed(killed), []);
+  using absent = (await durable(killed, "absent")).client;
+  await taken(absent, "t", "x");
+}, ["sqlite"]);
+
+overBoth("a requeued message that is finished unlisted is not repeated", {}, async (house) => {
+  using keeper = (await durable(house, "keeper")).client;
+  await subscribed(keeper, "t", 1);
+  await absentMember(house);
+  await lentAndReturned(house);
+  using back = (await durable(house, "absent")).client;
+  await taken(back, "t", "x");
+  await nothingMore(back);
+  await house.restart();
+  using again = (await durable(house, "absent")).client;
+  await nothingMore(again);
+});
