@@ -136,6 +136,7 @@ function recovered(broker: Broker): string {
   const retained = broker.publisher.destinations.retained.size();
   let queued = 0;
   for (const session of broker.sessions.values()) queued += queuedFor(session);
+  for (const { backlog } of broker.shares.values()) queued += backlog.length;
   let records = 0;
   for (const { kind, store } of channels) {
     if (kind === "append") records += store.next() - store.floor();

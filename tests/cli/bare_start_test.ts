@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { FLAGS, helpText } from "../../src/cli/flags.ts";
 import { configurationText, temporaryPlace } from "../support/broker_process.ts";
+import { published, subscribed } from "../support/clients.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { listening } from "../support/listening.ts";
 import { freePort } from "../support/ports.ts";
@@ -136,4 +137,21 @@ Deno.test("a check without a file's name warns of the saguin.yaml that it does n
     /^warning: saguin.yaml is not read; to check it, write --check-config saguin.yaml$/m,
   );
   assert.doesNotMatch(await hour.type(`${command} saguin.yaml`, 1), /is not read/);
+});
+
+Deno.test("the banner counts a shared subscription's backlog among the recovered messages", async () => {
+  using place = folder();
+  const shell = { cwd: place.directory, env: { SAGUIN_HTTP_PORT: `${freePort()}` } };
+  const command = `./saguin -p ${place.port} --data kept`;
+  await using first = await ShellBroker.start(command, shell);
+  const properties = { sessionExpiry: 3_600 };
+  using worker = await WireClient.connected(place.port, { clientId: "worker", properties });
+  await subscribed(worker, "$share/g/t", 1);
+  await worker.disconnect();
+  using writer = await WireClient.connected(place.port, { clientId: "writer" });
+  for (const payload of ["a", "b", "c"]) await published(writer, "t", payload);
+  await first.end("SIGKILL");
+
+  await using second = await ShellBroker.start(command, shell);
+  assert.match(second.output, /Recovered +1 session, 3 queued messages,/);
 });
