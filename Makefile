@@ -6,7 +6,7 @@
 # their C library, `build`, `deb` and `test-built` for tools (packaging/tools.sh), and `test-built` and
 # `test-deb` for a small Debian.
 
-DENO_VERSION := 2.9.6
+DENO_VERSION := 2.9.11
 
 ASK := if (Deno.version.deno === "$(DENO_VERSION)") console.log(Deno.execPath())
 PINNED := .deno/deno-$(DENO_VERSION)

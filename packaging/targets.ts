@@ -24,7 +24,7 @@ export interface Target {
  * The pinned Deno version, to which the `integrity` hashes belong. Building with any other version
  * fails.
  */
-export const RUNTIME_VERSION = "2.9.6";
+export const RUNTIME_VERSION = "2.9.11";
 
 export const TARGETS: readonly Target[] = [
   {
@@ -34,7 +34,7 @@ export const TARGETS: readonly Target[] = [
     triple: "x86_64-unknown-linux-gnu",
     runtimePackage: "@deno/linux-x64-glibc",
     integrity:
-      "sha512-3md4TKLCuzsLDmfOoC5KN7NAZaxSVkMgm64vg6foD00JBADCpYS2/5QqXfzgnP5ZQz3iLP9vBQJtEgc116OAoQ==",
+      "sha512-YaUdEATJDlunnuEqEUeHAJqG2/GaNdtkH+hphSx1j23mQpZUFbntqL52Keok4W8WWknOV5ZB5eXOwZaB0vyt4w==",
     compilers: compilers("x86_64"),
     debian: "amd64",
   },
@@ -45,7 +45,7 @@ export const TARGETS: readonly Target[] = [
     triple: "aarch64-unknown-linux-gnu",
     runtimePackage: "@deno/linux-arm64-glibc",
     integrity:
-      "sha512-poqhoH9B3nYloigEMPT5t8HY+wBeiuea1An5Q7fqgJzP0SYmWsoS/oUnWO/pEiA4ofzIBy1Elt/in58xKtxEoQ==",
+      "sha512-j0z3MS9mE38mRUPZRfL0KrwHZxdZWkhiQ2ZMBIpn6Cq449GfcO2/08e1oJFNWtIzV3CU1XtaCkjITPjbJ6wIrA==",
     compilers: compilers("aarch64"),
     debian: "arm64",
   },
@@ -56,7 +56,7 @@ export const TARGETS: readonly Target[] = [
     triple: "x86_64-apple-darwin",
     runtimePackage: "@deno/darwin-x64",
     integrity:
-      "sha512-tPi3CWPRdjW1MaWlvWjORE7Ass5SADdWdj1BF1Q1PEdzi+5u/mC5YhmZzniMiPr81PpaFeqjXaLAsfb8lFsZ0Q==",
+      "sha512-zt/VwIsRri0FfGaWGbNpiNLN+TzqaX3YoYM2/E96ot9spiNjxDZS81ahF8CJ0lXmyZz27eV25El/84la2dVipA==",
     compilers: [],
   },
   {
@@ -66,7 +66,7 @@ export const TARGETS: readonly Target[] = [
     triple: "aarch64-apple-darwin",
     runtimePackage: "@deno/darwin-arm64",
     integrity:
-      "sha512-V8uO1Aolrl/yvdMb5lOtgtigs8YuZBjrOrgviVMiYkQ0swymFfzkae1wZak4Xi24t7vf7d/eiMb/7ryjjVm+tg==",
+      "sha512-3SbqwUcHOVCsVYZAuliHibisA4P5mLnmZg2I5zLkyWHDl3tYvIn2dtcAgiUTHPQthhmCmguWTV0S9Gym2y0FQw==",
     compilers: [],
   },
 ];
