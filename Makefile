@@ -70,8 +70,8 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 TESTED := $(BUILT)-$(HOST)/saguin
 STAND_IN := $(CURDIR)/.packaging/stand-in
 
-.PHONY: help page reference run test test-long coverage check peers release-peers interop compat \
-	transcripts bench bench-smoke campaign sweep build test-executable compat-executable first-hour \
+.PHONY: help page reference run test test-long coverage check peers release-peers interop \
+	transcripts bench bench-smoke campaign sweep build test-executable first-hour \
 	test-portable smoke ci check-and-build stand-in test-kinds power-cuts clean dependencies
 
 run: bin/saguin run/saguin.yaml
@@ -88,7 +88,6 @@ help:
 	  reference 'write the page of keys after a change in src/config/table/' \
 	  test-long 'run the kill, fuzz and load tests, and those that start the executable' \
 	  interop 'run unmodified clients and the examples of the manual' \
-	  compat 'run the tests of the last release against this broker' \
 	  coverage 'list the lines of src/ that the tests never run' \
 	  bench 'print the tables of bench/RESULTS.md' \
 	  build 'build the executables in dist/' \
@@ -135,11 +134,6 @@ release-peers: peers
 # Unmodified clients against a running broker.
 interop: bin/saguin release-peers
 	@$(SIDE_BY_SIDE) $(filter-out $(FIRST_HOUR),$(INTEROP_TESTS))
-
-# The last release's own tests and examples against today's broker. Those of every release:
-# make compat ARGS=tests/; some files alone: make compat ARGS='9b16071/tests/cli bridge/'
-compat: bin/saguin peers
-	@$(DENO) run --allow-all --cached-only tests/compat/main.ts $(ARGS)
 
 # Whether clients, stored rows and counters see today's broker as they saw the commit BASELINE.
 BASELINE := HEAD
@@ -200,11 +194,6 @@ IF_BUILT = $(if $(shell test -e "$(TESTED)" && echo yes),$(EXECUTABLE))
 test-executable: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
-# `compat` with that executable, without the tests that today's files still contain.
-CHANGED := --changed --quick
-compat-executable:
-	@$(MAKE) --no-print-directory compat ARGS='$(CHANGED)' $(IF_BUILT)
-
 # Cuts the power under an ext4 image, which takes root and loop devices. These tests run only in a
 # campaign, so this is the shortest one, with a fixed seed.
 power-cuts: bin/saguin peers
@@ -222,7 +211,7 @@ test-kinds: bin/saguin stand-in
 	@$(EXECUTABLE) $(SIDE_BY_SIDE) tests/packaging/built/smoke_test.ts $(KIND_TESTS)
 
 # A stage that fails does not stop the next ones.
-STAGES := check-and-build test-executable compat-executable smoke test-portable test-deb test-kinds
+STAGES := check-and-build test-executable smoke test-portable test-deb test-kinds
 ci:
 	@times=; failed=; for stage in $(STAGES); do \
 	  from=$$(date +%s); \

@@ -7,7 +7,7 @@
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { releasedCommand } from "../tests/compat/release.ts";
+import { releasedCommand } from "../tests/support/releases.ts";
 import { ShortStart } from "../tests/operations/short_start.ts";
 import { sleep, until } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";

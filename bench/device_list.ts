@@ -5,7 +5,7 @@
  *     make bench BENCHES=bench/device_list.ts ARGS="--devices 500,5000"
  */
 import { parseArgs } from "node:util";
-import { releasedCommand } from "../tests/compat/release.ts";
+import { releasedCommand } from "../tests/support/releases.ts";
 import { Browser } from "../tests/interop/browser.ts";
 import { ShortStart } from "../tests/operations/short_start.ts";
 import { BrokerProcess, configurationText } from "../tests/support/broker_process.ts";

@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { releasedCommand } from "../tests/compat/release.ts";
+import { releasedCommand } from "../tests/support/releases.ts";
 import { IngestPlant } from "../tests/ingest/plant.ts";
 import { PostgresServer } from "../tests/interop/postgresql/support/server.ts";
 import { sleep, until } from "../tests/support/wait.ts";

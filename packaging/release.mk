@@ -5,10 +5,9 @@
 #   make headline        measures the figures of the README
 #   make test-release    the tests that CI leaves to a release
 #   make release         builds every download, and tests those files
-#   make test-weekly     the tests of every earlier release
 
 .PHONY: deb npm test-built small-debian test-packages test-alone test-arm64 release-check release \
-	test-release release-files built-and-benches test-stand-in test-today compat-tag test-weekly \
+	test-release release-files built-and-benches test-stand-in test-today \
 	tagged-release headline test-systemd power-cuts-beside test-deb
 
 PACK_DEB = $(DENO) run --allow-all --cached-only packaging/deb.ts --targets
@@ -67,13 +66,11 @@ test-systemd: dependencies $(filter deb,$(DOWNLOADS))
 release-files: bin/saguin release-peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(RELEASE_TESTS)
 
-# The tests of `release` that start the executable, against the stand-in. Of the earlier releases' tests
-# it runs the files that differ by kind. All of them: make test-stand-in RELEASED=tests/
-RELEASED = $(KIND_TESTS)
+# The tests of `release` that start the executable, against the stand-in.
 test-stand-in: TESTED := $(STAND_IN)/saguin
 test-stand-in:
-	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files compat' \
-	  TESTED="$(TESTED)" ARGS='$(RELEASED)' $(EXECUTABLE)
+	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files' \
+	  TESTED="$(TESTED)" $(EXECUTABLE)
 
 # Builds the executable and measures it beside its peers, on a quiet machine. It writes the figures
 # into the README and bench/RESULTS.md.
@@ -91,32 +88,21 @@ release-check: dependencies
 # Builds every download once and tests these very files. The sums show that no test changed one.
 release: BUILD_FLAGS := --release
 release: bin/saguin release-peers deb npm
-	@$(MAKE) --no-print-directory ci STAGES='built-and-benches test-today compat-tag'
+	@$(MAKE) --no-print-directory ci STAGES='built-and-benches test-today'
 	cd dist && sha256sum --check checksums.txt
 
 # These also open the stored files of every release.
 test-today: bin/saguin release-peers
 	@$(EXECUTABLE) $(SIDE_BY_SIDE) $(WITH_EXECUTABLE)
 
-# Every release's examples, and the last release's tests that `test-today` does not repeat.
-compat-tag:
-	@$(MAKE) --no-print-directory compat ARGS='--tag tests/' $(EXECUTABLE)
-
-# The tests of every release against a new executable. Equal tests run once.
-test-weekly: TARGETS := $(HOST)
-test-weekly: bin/saguin release-peers build
-	packaging/tools.sh test
-	@$(MAKE) --no-print-directory compat ARGS='--distinct tests/' $(EXECUTABLE)
-
 # What the workflow of a tag runs for each kind: make tagged-release TAG=v1.2.3 KIND=compiled
 tagged-release: release-check
 	$(MAKE) release TARGETS='$(TARGETS)'
 	cp .packaging/notes.md dist/
 
-# What CI leaves out, except for most of the older releases' tests. `test-stand-in` has `release-files`.
+# What CI leaves out. `test-stand-in` has `release-files`.
 test-release:
-	@$(MAKE) --no-print-directory ci CHANGED=--changed \
-	  STAGES='small-debian built-and-benches compat-executable test-stand-in'
+	@$(MAKE) --no-print-directory ci STAGES='small-debian built-and-benches test-stand-in'
 
 # Each part mostly uses one core or waits, so the parts run side by side, each on its own ports.
 built-and-benches:

@@ -30,7 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # `make compat` needs the released commits.
+          # Some tests run a released commit.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v3
         with:

@@ -1,6 +1,6 @@
 /** Releases that know no reports, at either end of a bridge. */
 import assert from "node:assert/strict";
-import { hasHistory, releasedCommand } from "../compat/release.ts";
+import { hasHistory, releasedCommand } from "../support/releases.ts";
 import { sleep, until } from "../support/wait.ts";
 import { LIST, TappedLink } from "./gateways.ts";
 import { BadLink } from "./peers.ts";

@@ -2,8 +2,7 @@
 import { type Check, search } from "./tree.ts";
 
 const OF_OWN_URL = /import\.meta\.(?:url|resolve\([^()]*\))[\s,]*\)\s*\.pathname/g;
-/** The exceptions for released tests quote those tests. */
-const CHECKED = /^(?!tests\/compat\/release_).*\.(ts|m?js)$/;
+const CHECKED = /\.(ts|m?js)$/;
 
 export const fileUrls: Check = (tree) =>
   [...search(tree, CHECKED, OF_OWN_URL)].map(({ place }) =>

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient, type Received, text } from "../amqp/support/client.ts";
-import { releasedCommand } from "../compat/release.ts";
+import { releasedCommand } from "../support/releases.ts";
 import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { freePort } from "../support/ports.ts";
@@ -37,13 +37,16 @@ export class Shop implements AsyncDisposable {
 
   text(options: BrokerOptions, disk?) {
     return (place) =>
-      configurationText({ ...place, ...disk && { database: `${disk.path}/broker.db` } }, {
-        broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${this.#port}"}}}`,
-        channels: QUEUES.filter(isChannel)
-          .map((name) => `${name}: {type: queue, filter: ${name}, visibility_timeout: 1h}`)
-          .join("\n"),
-        ...options,
-      });
+      configurationText(
+        { ...place, ...disk && { database: `${disk.path}/broker.db` } },
+        {
+          broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${this.#port}"}}}`,
+          channels: QUEUES.filter(isChannel)
+            .map((name) => `${name}: {type: queue, filter: ${name}, visibility_timeout: 1h}`)
+            .join("\n"),
+          ...options,
+        },
+      );
   }
 
   async client(): Promise<AmqpClient> {

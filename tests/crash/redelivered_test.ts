@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hasHistory } from "../compat/release.ts";
+import { hasHistory } from "../support/releases.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import {

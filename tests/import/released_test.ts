@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import * as fc from "fast-check";
-import { hasHistory, releasedCommand } from "../compat/release.ts";
+import { hasHistory, releasedCommand } from "../support/releases.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { Random, seeded } from "../support/random.ts";
 import { read } from "./dry_run.ts";

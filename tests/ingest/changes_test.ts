@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hasHistory, releasedCommand } from "../compat/release.ts";
+import { hasHistory, releasedCommand } from "../support/releases.ts";
 import { check } from "../support/forecast.ts";
 import { assertChangesAreForetold } from "./changes.ts";
 import { ON_A_FILE, reloaded, route } from "./growing.ts";

@@ -7,7 +7,7 @@ import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
 import { TableQueries } from "../../src/ingest/queries/queries.ts";
 import { Zone } from "../../src/platform/time/buckets.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
-import { hasHistory, releasedCommand } from "../compat/release.ts";
+import { hasHistory, releasedCommand } from "../support/releases.ts";
 import { MS, rowOf, submit } from "../storage/sqlite/support/ingest.ts";
 import { executable } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";

@@ -8,12 +8,9 @@ import { checkConfiguration } from "./configuration.ts";
 import { leadOf, withParents, withPrevious } from "./merging.ts";
 import { type Example, examples, pages, ROOT, writtenYaml } from "./pages.ts";
 
-/** `tests/compat` runs this file in a release's tree, where only the executable is today's. */
-const IS_RELEASED_COPY = ROOT.includes("/run/compat/");
-
 /** A check in this process saves a start. One that asks a server may leave work behind, so it gets its own. */
 function checkYaml(text: string, before: string): Promise<void> {
-  const needsExecutable = IS_RELEASED_COPY || (text + before).includes("postgresql://");
+  const needsExecutable = (text + before).includes("postgresql://");
   return checkConfiguration(text, before, needsExecutable ? runToEnd : (args) => command(...args));
 }
 

@@ -1,10 +1,10 @@
 /** The workflow of a tag and the targets of a release, as far as they can be tried without GitHub. */
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { output } from "../../packaging/command.ts";
 import { TARGETS } from "../../packaging/targets.ts";
-import { todaysPaths } from "../compat/today.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const { jobs } = parse(Deno.readTextFileSync(`${ROOT}.github/workflows/release.yml`));
@@ -69,7 +69,6 @@ for (const kind of ["compiled", "portable"]) {
       `"v1.2.3" .packaging/notes.md`,
       `packaging/build.ts --targets '${targets}' --kind '${kind}'`,
       "SAGUIN_CAMPAIGN=2",
-      "tests/compat/main.ts --tag tests/\n",
       "sha256sum --check",
       "cp .packaging/notes.md dist/",
     ];
@@ -79,19 +78,10 @@ for (const kind of ["compiled", "portable"]) {
     assert.deepEqual(inOrder, steps);
     assert.doesNotMatch(planned, /stand-in/);
     const todays = planned.match(/SAGUIN_BIN=.*side_by_side\.ts.*/g)!.join(" ").split(" ");
-    assert.ok(todaysPaths().includes("tests/upgrade/upgrade_test.ts"));
-    assert.deepEqual(todaysPaths().filter((path) => !todays.includes(path)), []);
-  });
-
-  Deno.test(`every week, the tests of all releases run against a ${kind} file`, async () => {
-    const weekly = parse(Deno.readTextFileSync(`${ROOT}.github/workflows/weekly.yml`));
-    assert.match(weekly.on.schedule[0].cron, /^\d+ \d+ \* \* \d$/);
-    const job = weekly.jobs["test-weekly"];
-    assert.ok(job.strategy.matrix.kind.includes(kind));
-    assert.match(
-      await plan(job.with.command.replace("${{ matrix.kind }}", kind)),
-      new RegExp(`--kind '${kind}'[^]*SAGUIN_BIN="[^"]+/dist/[^]*main.ts --distinct tests/`),
-    );
+    const files = readdirSync(`${ROOT}tests`, { recursive: true, encoding: "utf8" })
+      .filter((name) => name.endsWith("_test.ts") && !/^packaging\/(built|machine)\//.test(name));
+    assert.ok(files.includes("upgrade/upgrade_test.ts"));
+    assert.deepEqual(files.filter((name) => !todays.includes(`tests/${name}`)), []);
   });
 }
 

@@ -16,7 +16,7 @@ const LONG_FILES = Deno.readTextFileSync(new URL("../long_tests.txt", import.met
   .match(/^[%t].*/gm)!.map((pattern) => new RegExp(`^${pattern.replace("%", ".*")}$`));
 /** The quick files of these folders take only seconds in all, so they count as one folder. */
 const SMALL_FOLDERS =
-  /^tests\/(checks|compat|http|listeners|manual|mosquitto|mqtt|readers|sparkplug|topics|upgrade)\//;
+  /^tests\/(checks|http|listeners|manual|mosquitto|mqtt|readers|sparkplug|topics|upgrade)\//;
 const BROKERS_IN_THE_PROCESS = ["tests/support/house.ts", "tests/broker/rig.ts"];
 const EXECUTABLE = "tests/support/broker_process.ts";
 /** A file that uses or changes the state of the whole process needs a process of its own. */

@@ -1,6 +1,6 @@
 /** The lives of devices, against two executables. It prints the counts of errors. */
 import assert from "node:assert/strict";
-import { releasedCommand } from "../../compat/release.ts";
+import { releasedCommand } from "../../support/releases.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { executables } from "./brokers.ts";
 import { EXEMPT_KINDS } from "./exemptions.ts";

@@ -3,9 +3,6 @@
 set -eu
 cd "$(dirname "$0")/../../.."
 
-# The tests of release 6d4f713, which `make compat` runs, compare with Debian's RabbitMQ.
-tests/support/debian_packages.sh rabbitmq-server
-
 HERE="$PWD/.interop/rabbitmq"
 RABBITMQ=4.2.5
 

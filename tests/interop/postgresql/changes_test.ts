@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hasHistory, releasedCommand } from "../../compat/release.ts";
+import { hasHistory, releasedCommand } from "../../support/releases.ts";
 import { assertChangesAreForetold } from "../../ingest/changes.ts";
 import { route } from "../../ingest/growing.ts";
 import { IngestPlant } from "../../ingest/plant.ts";

@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema/schema.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
-import { hasHistory, releasedCommand } from "../../compat/release.ts";
+import { hasHistory, releasedCommand } from "../../support/releases.ts";
 import { enqueued, message, STORES, submit } from "../../storage/conformance/subject.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { published, subscribed, taken } from "../../support/clients.ts";

@@ -1,5 +1,5 @@
 import { resendInBusyFleet } from "../../bridge/resends_scenario.ts";
-import { hasHistory, releasedCommand } from "../../compat/release.ts";
+import { hasHistory, releasedCommand } from "../../support/releases.ts";
 import { seeded } from "../../support/random.ts";
 import { serverOfFile } from "./support/server.ts";
 

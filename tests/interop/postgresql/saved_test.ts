@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hasHistory } from "../../compat/release.ts";
+import { hasHistory } from "../../support/releases.ts";
 import { sensor } from "../../operations/devices/announcing.ts";
 import { playLife } from "../../operations/saved/life.ts";
 import { killDuringSave } from "../../operations/saved/retained.ts";

@@ -3,7 +3,7 @@
  * compares today's executable with the commit before such a change.
  */
 import assert from "node:assert/strict";
-import { releasedCommand } from "../../compat/release.ts";
+import { releasedCommand } from "../../support/releases.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { seeded } from "../../support/random.ts";
 import { transcriptOf } from "./script.ts";

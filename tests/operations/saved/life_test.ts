@@ -1,4 +1,4 @@
-import { hasHistory } from "../../compat/release.ts";
+import { hasHistory } from "../../support/releases.ts";
 import { playLife } from "./life.ts";
 import { continueReleasedSite } from "./upgrade.ts";
 

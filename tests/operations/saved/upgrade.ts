@@ -1,6 +1,6 @@
 /** Continues a site whose tables the page of 0.6.0 has saved, with the requests of that page. */
 import assert from "node:assert/strict";
-import { releasedCommand } from "../../compat/release.ts";
+import { releasedCommand } from "../../support/releases.ts";
 import { until } from "../../support/wait.ts";
 import { SavingSite } from "./site.ts";
 

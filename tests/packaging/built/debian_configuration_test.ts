@@ -9,7 +9,7 @@ import { put } from "../../../packaging/beside.ts";
 import { output } from "../../../packaging/command.ts";
 import { debianFileName } from "../../../packaging/debian_version.ts";
 import { VERSION } from "../../../src/version.ts";
-import { hasHistory } from "../../compat/release.ts";
+import { hasHistory } from "../../support/releases.ts";
 import { executable, temporaryPlace } from "../../support/broker_process.ts";
 import { ARCHITECTURE, Debian } from "./support/debian.ts";
 
