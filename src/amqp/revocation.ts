@@ -20,10 +20,13 @@ export function applyRights(host: VirtualHost): void {
       host.isDefault && permissions.hasAclFile && binding.boundBy === null &&
       binding.exchange.name === CROSSING_EXCHANGE
     ) {
-      log.warn("a binding to amq.topic belongs to no user, and acl_file does not narrow it", {
-        destination: binding.destination.name,
-        key: binding.routingKey,
-      });
+      log.warn(
+        "a binding to amq.topic has no recorded user, so acl_file does not limit what it receives",
+        {
+          destination: binding.destination.name,
+          key: binding.routingKey,
+        },
+      );
     }
     reviewBinding(host, binding);
   }

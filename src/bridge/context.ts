@@ -130,7 +130,10 @@ export class BridgeContext {
   parked(filter: string, topic: string, reason: string): void {
     const total = ++this.parkings;
     if (this.#mayLog("parked")) {
-      this.warn("a bridge parks a topic", { filter, topic, reason, total });
+      this.warn(
+        "the peer of a bridge keeps refusing a record; only its topic waits, and the bridge tries again",
+        { filter, topic, reason, total },
+      );
     }
   }
 

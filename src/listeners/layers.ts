@@ -92,10 +92,13 @@ export function tlsLayer(terminator: TlsTerminator): Layer {
     }
     const { certificate: certified, name } = secured;
     if (certified && name === undefined) {
-      log.info("a verified certificate has neither a Common Name nor a DNS name and names nobody", {
-        listener,
-        address,
-      });
+      log.info(
+        "a valid client certificate has neither a Common Name nor a DNS name, so it gives no user name",
+        {
+          listener,
+          address,
+        },
+      );
     }
     return { link: secured.link, address, certified, proved: name, certificate: secured.proof };
   };

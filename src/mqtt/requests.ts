@@ -413,10 +413,13 @@ export class Requests {
       this.link.output.packets.pubcomp(packetId, outcome.code);
       this.link.output.schedule();
     } catch (error) {
-      this.broker.context.log.error("a release failed on an internal error", {
-        client: session.clientId,
-        error: errorText(error),
-      });
+      this.broker.context.log.error(
+        "the PUBREL of a QoS 2 publish failed on an internal error; please report this bug",
+        {
+          client: session.clientId,
+          error: errorText(error),
+        },
+      );
       link.end(INTERNAL_ERROR);
     }
   }

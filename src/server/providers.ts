@@ -68,9 +68,11 @@ export function makeProviders(
         ingest: configuration.ingest?.storage === name ? configuration.ingest.tables : [],
       };
       providers.set(name, make(settings, reserveBytes, extensions, options));
-    } else {options.log.info("a storage provider is configured and keeps nothing", {
+    } else {
+      options.log.info("a storage provider is configured and keeps nothing", {
         provider: name,
-      });}
+      });
+    }
   }
   const inUse = [...configuration.storage.providers.values()].filter(({ name }) => used.has(name));
   sayWhatIsLost(inUse, configuration.channels, options.log);
@@ -92,11 +94,14 @@ function sayWhatIsLost(
     : { channels: emptied.length, names: emptied.map(({ name }) => name).join(",") };
   if (forgetful.length === inUse.length) {
     log.warn(
-      "nothing outlives this process: every provider in use is memory without a snapshot",
+      "all data and sessions are lost at a stop; use a sqlite provider or set snapshot_dir",
       fields,
     );
   } else if (emptied.length > 0 && emptied.length === channels.length) {
-    log.warn("no channel outlives this process: each is in memory without a snapshot", fields);
+    log.warn(
+      "all channels are emptied at a stop; give them a provider that writes to disk",
+      fields,
+    );
   } else if (emptied.length > 0) {
     log.info("a stop empties the channels that are in memory without a snapshot", fields);
   }

@@ -45,7 +45,7 @@ export async function lockOut(options: BrokerOptions, how: "reload" | "stop" | "
   await (await say("earlier", { clientId: "earlier" })).disconnect();
   await say("elsewhere", asBridge("earlier"));
   const files = { users: ["office"] };
-  if (how === "reload") await centre.reload(files, /ended what leaned/);
+  if (how === "reload") await centre.reload(files, /rights that were taken away/);
   else {
     await centre.broker[how]();
     write(centre.broker.place, files);

@@ -87,9 +87,9 @@ for (const how of ["a reason code", "hanging up"]) {
     assert.ok(!(await peer.upTo(others)).includes("log/no=2"));
     const { rules: [held] } = await site.bridge(({ rules }) => rules[0].retries >= 3);
     assert.match(held.reason!, how === "hanging up" ? /^log\/no: the link ends/ : /not authorized/);
-    assert.equal(await site.said(/a bridge rule is held.*topic=log\/no/), 1);
+    assert.equal(await site.said(/the subscription of a bridge rule.*topic=log\/no/), 1);
     assert.match(
-      await site.broker.line(/a bridge rule is held/),
+      await site.broker.line(/the subscription of a bridge rule/),
       how === "hanging up" ? /the link ends/ : /not authorized/,
     );
     peer.onPublish = () => 0;
@@ -119,7 +119,7 @@ Deno.test("D18.11 the peer's terms are kept, and what can never cross is counted
   assert.deepEqual([unsent.unmappable, unsent.peer_refused], [2, 2]);
   const sent = peer.all("publish").map(({ topic, qos, retain }) => `${topic} ${qos} ${retain}`);
   assert.deepEqual(sent, ["invalid 1 false", "a 1 false", "a 1 false"]);
-  assert.equal(await site.said(/retains nothing/), 1);
+  assert.equal(await site.said(/does not support retained messages/), 1);
 });
 
 Deno.test("no QoS 2 identifier is used that the peer may hold from before a crash", async () => {

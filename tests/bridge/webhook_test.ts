@@ -318,11 +318,10 @@ Deno.test("a broker with webhooks", async (t) => {
       await publish(site, ...behind, `${b}=1`);
       assert.deepEqual(await fragile.upTo(`${b}=1`), [`${b}=1`]);
       const up = await report("fragile", (it) => it.parked_topics === 1);
-      assert.deepEqual([up.parked[0].topic, up.state, up.suspected_topic], [
-        a,
-        "connected",
-        undefined,
-      ]);
+      assert.deepEqual(
+        [up.parked[0].topic, up.state, up.suspected_topic],
+        [a, "connected", undefined],
+      );
       await until("the skip", async () => await skip() === 200);
       assert.deepEqual(await fragile.upTo(...behind), [`${b}=1`, ...behind]);
       await report("fragile", (it) => it.lag_records === 0 && !it.held);
@@ -426,7 +425,7 @@ Deno.test("a broker with webhooks", async (t) => {
     "a 413 is heard from a receiver that hangs up without reading the body",
     async () => {
       await publish(site, { topic: "log/abrupt", payload: new Uint8Array(30_000) });
-      await site.said(/rule is held.* bridge=abrupt .*413/);
+      await site.said(/the subscription of a bridge rule.* bridge=abrupt .*413/);
     },
   );
 

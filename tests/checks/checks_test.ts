@@ -94,7 +94,6 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [logMessages, LOW, 'this.#say("passed on"); #say(m: string) { log.error(m); }', "passed on"],
   [logMessages, LOW, 'logAndRetry("once more", {}, context, again);', 'no row for "once more"'],
   [logMessages, LOW, "log.warn(`${a} broke`);", "has to be a constant text"],
-  [logMessages, "src/platform/log/hints.ts", '["stale text", "A hint."]', 'not say "stale text"'],
   [logMessages, LOG, "| `long gone` | Nothing. |", 'does not say "long gone"'],
 ];
 

@@ -2,9 +2,8 @@
 import { type Check, literals, search, type Tree } from "./tree.ts";
 
 const PAGE = "rfcs/manual/log.md";
-const HINTS = /^src\/platform\/log\/hints\.ts$/;
 const REPEATS = /^src\/platform\/log\/repeats\.ts$/;
-const SOURCES = /^src\/(?!platform\/log\/(hints|repeats)).*\.ts$/;
+const SOURCES = /^src\/(?!platform\/log\/repeats).*\.ts$/;
 const STRING = /"((?:[^"\\\n]|\\.)*)"/g;
 const WARNS = String.raw`(?<!console)\.(?:warn|error)|\blog\[[^\]]+\]|\blogAnd(?:Retry|Wait)`;
 /** The first argument of a call, which may choose among several texts, and a level behind it. */
@@ -49,9 +48,8 @@ export const logMessages: Check = (tree) => {
   }
   const sources = new Map([...tree].map(([path, source]) => [path, joined(source)]));
   const written = new Set([...literals(sources, SOURCES)].map(({ text }) => text));
-  const hinted = search(tree, HINTS, /\[\s*"(.+?)",\s/g);
   const repeating = search(tree, REPEATS, /^ +"(.+)",$/gm);
-  for (const { place, match: [, message] } of [...rows, ...hinted, ...repeating]) {
+  for (const { place, match: [, message] } of [...rows, ...repeating]) {
     if (!written.has(message)) findings.push(`${place} the broker does not say "${message}"`);
   }
   return findings;

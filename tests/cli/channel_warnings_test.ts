@@ -38,7 +38,7 @@ for (const topic of ["#", "sensors/%u/#"]) {
     assert.doesNotMatch(checked, /role other/);
     const reloaded = await hour.reload();
     assert.deepEqual(rulesIn(reloaded), rulesIn(checked));
-    assert.match(reloaded, /WARN.*dropped retained values.* channel=log/);
+    assert.match(reloaded, /WARN.*deleted retained messages.* channel=log/);
     await assert.rejects(hour.publish(KILN, "sensors/kiln/log", "refused"));
 
     acl(rulesIn(checked));

@@ -80,10 +80,13 @@ Deno.test("missing folders are named by a check and made by a start", async () =
   const at = place.directory;
   // A socket's path has about a hundred bytes at most.
   const short = Deno.makeTempDirSync();
-  const text = configurationText({ ...place, database: `${at}/a/data/b.db` }, {
-    broker: `pid_file: ${at}/pid/p\noperations: {listen: {unix: {path: ${short}/run/o}}}`,
-    channels: "kept: {type: append, storage: kept}",
-  }).replace("providers:", `providers:\n      kept: {type: memory, snapshot_dir: ${at}/snap}`);
+  const text = configurationText(
+    { ...place, database: `${at}/a/data/b.db` },
+    {
+      broker: `pid_file: ${at}/pid/p\noperations: {listen: {unix: {path: ${short}/run/o}}}`,
+      channels: "kept: {type: append, storage: kept}",
+    },
+  ).replace("providers:", `providers:\n      kept: {type: memory, snapshot_dir: ${at}/snap}`);
   Deno.writeTextFileSync(`${at}/c.yaml`, text);
   const { code, stderr } = await runToEnd(["--check-config", `${at}/c.yaml`]);
   const folders = [`${at}/pid`, `${short}/run`, `${at}/snap`, `${at}/a/data`];
@@ -116,7 +119,7 @@ Deno.test("a channel that was left out for one run is back without an alarm", as
     await broker.startAgain();
   }
   await assertKept(broker);
-  await broker.line(/level=INFO .*left out is back as it was.* channels=log/);
+  await broker.line(/level=INFO .*not configured in the last run.* channels=log/);
   assert.deepEqual(broker.lines.filter((line) => line.includes("is lost")), []);
   assert.match((await runToEnd(["--check-storage", broker.directory])).stderr, /was left out/);
 });
@@ -126,7 +129,7 @@ Deno.test("channels that keep nothing are named, though sessions are kept", asyn
     configurationText(place, { channels: "log: {type: append, storage: ram}" })
       .replace("providers:", "providers:\n      ram: {type: memory, snapshot_dir: none}")
   );
-  await broker.line(/level=WARN .*no channel outlives this process.* names=log/);
+  await broker.line(/level=WARN .*all channels are emptied at a stop.* names=log/);
 });
 
 Deno.test("a position past its channel's end is told, and its reader misses nothing new", async () => {

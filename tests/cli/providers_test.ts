@@ -33,7 +33,8 @@ ${providers.map((line) => `      ${line}\n`).join("")}${more}`;
   return { lines: log.lines, made: [...made.keys()] };
 }
 
-const NOTHING = "nothing outlives this process: every provider in use is memory without a snapshot";
+const NOTHING =
+  "all data and sessions are lost at a stop; use a sqlite provider or set snapshot_dir";
 const DISK = "disk: {type: sqlite, file_path: /data/b.db}";
 const LOST = "ram: {type: memory, snapshot_dir: none}";
 const KEPT = "kept: {type: memory, snapshot_dir: /data/snapshots}";

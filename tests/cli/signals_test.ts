@@ -189,7 +189,7 @@ Deno.test("SIGHUP takes everything over, and with any one file bad nothing of it
   );
   reloaded.write({ ...first, "saguin.yaml": limited });
   await reloaded.reload(/msg="log level" from=info to=info/);
-  const waits = /level=WARN .* waits for a restart" keys=1 first=limits\.max_keepalive hint=/;
+  const waits = /level=WARN .* waits for a restart" keys=1 first=limits\.max_keepalive$/;
   await broker.line(waits);
   using connected = await WireClient.connected(broker.port, {
     clientId: "stays",
@@ -202,7 +202,7 @@ Deno.test("SIGHUP takes everything over, and with any one file bad nothing of it
   assert.equal(broker.lines.filter((line) => waits.test(line)).length, 1);
   for (
     const said of [
-      /msg="reloaded; addresses, channels, routes, limits and storage change with a restart only"/,
+      /msg="reloaded; the changes apply now, unless a warning says that they need a restart"/,
       /msg="password file" file=\S+\/users users=1$/,
       /msg="password file of operators" file=\S+\/operators users=1$/,
       /msg="acl file" file=\S+\/acl users=1 roles=1$/,

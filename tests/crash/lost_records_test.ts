@@ -109,7 +109,9 @@ Deno.test("a bridge counts lost records of its buffer and of a parked topic", as
   });
   await using site = await BridgeSite.start({ bridges: bridges(peer) });
   await publish(site, ...numbered(3, (n) => `log/a/b/c=${n}`));
-  await site.said(/a bridge parks a topic/);
+  await site.said(
+    /the peer of a bridge keeps refusing a record; only its topic waits, and the bridge tries again/,
+  );
   await using centre = await BridgeSite.start();
   await centre.broker.stop();
   await site.broker.stop();

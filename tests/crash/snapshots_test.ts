@@ -253,7 +253,7 @@ Deno.test("Y10 a file that cannot be written is reported by the stop, which fail
   await broker.startAgain();
   const [stale, holds, ...others] = said(broker, again);
   assert.match(stale, /older than the last stop.*events\.snapshot/);
-  assert.match(holds, /held publishes .* are abandoned.*holds=1/);
+  assert.match(holds, /dropped the unfinished QoS 2 publishes.*holds=1/);
   assert.deepEqual(others, []);
   using viewer = await WireClient.connected(broker.port, { clientId: "viewer" });
   await viewer.subscribe({ subscriptions: [{ filter: "state/#", qos: 0 }] });

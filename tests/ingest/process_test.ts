@@ -28,7 +28,7 @@ Deno.test("the start says its routes, the scrape its rows, and a reload adds a r
   await publish(broker, "plant/a");
   broker.configure(text("  - other/#:others\n"));
   broker.signal("SIGHUP");
-  await broker.line(/reloaded; .*routes.* change with a restart only/);
+  await broker.line(/reloaded; /);
   await publish(broker, "plant/b");
   await publish(broker, "other/c");
   const get = async (path: string) => {

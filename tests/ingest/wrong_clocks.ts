@@ -128,7 +128,10 @@ export async function assertClockSteps(sql: Sql, url?: string): Promise<void> {
     ];
   });
   const { broker } = plant;
-  const step = async (seconds: number, pattern = /stored times follow the clock/) => {
+  const step = async (
+    seconds: number,
+    pattern = /the stored times were corrected to the new clock/,
+  ) => {
     const from = broker.lines.length;
     setClock(broker.directory, start + seconds);
     await until(

@@ -19,10 +19,10 @@ Deno.test("a database file that is a mount of its own is warned of, and its fold
     (at) => mounted(at, "rw"),
   );
   await broker.stop();
-  assert.deepEqual(broker.lines.filter((line) => line.includes("a database file")), []);
+  assert.deepEqual(broker.lines.filter((line) => line.includes("database file")), []);
   broker.command = mounted(broker.database, "rw");
   await broker.startAgain();
-  await broker.line(/level=WARN .*a database file is a mount of its own/);
+  await broker.line(/level=WARN .*only the database file is mounted/);
 });
 
 for (
@@ -32,11 +32,10 @@ for (
     await using broker = await BrokerProcess.start((place) => {
       const snapshotDir = `${place.directory}/data`;
       Deno.mkdirSync(snapshotDir);
-      return configurationText({ ...place, database: `${snapshotDir}/b.db` }, {
-        provider,
-        snapshotDir,
-        channels: "log: {type: append}",
-      });
+      return configurationText(
+        { ...place, database: `${snapshotDir}/b.db` },
+        { provider, snapshotDir, channels: "log: {type: append}" },
+      );
     });
     const data = `${broker.directory}/data`;
     const run = async (...args: string[]) => {

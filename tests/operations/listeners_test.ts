@@ -245,7 +245,7 @@ Deno.test("a reload says what is in force now: the level, the pages of a ws list
   broker.signal("SIGHUP");
   await broker.line(/pages that may connect" listener=web same_origin=false allowed_origins=2$/);
   await broker.line(/msg="log level" from=info to=warn$/);
-  await broker.line(/reloaded; .*addresses.* with a restart/);
+  await broker.line(/reloaded; .* need a restart/);
 });
 
 Deno.test("a start and --check-config refuse the same operations block, in the same words", async () => {

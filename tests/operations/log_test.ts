@@ -50,7 +50,7 @@ const BOUNDS = { limits: "burst_bytes: 0\nsession_queue_bytes: 64KiB\nmax_messag
 Deno.test("a session at its bound is named, once a minute however much it drops", async () => {
   await using ops = await OperationsHouse.open(BOUNDS);
   const { house } = ops;
-  const full = () => house.log.lines.filter(({ msg }) => /session_queue_bytes/.test(msg));
+  const full = () => house.log.lines.filter(({ msg }) => /queue is full; its oldest/.test(msg));
   const { client: away } = await durable(house, "away");
   await subscribed(away, "a/#");
   away.close();

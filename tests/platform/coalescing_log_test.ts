@@ -193,7 +193,7 @@ Deno.test("a condition that comes back after a quiet time, its end or a reload i
 
 Deno.test("a fleet's lasting conditions take no line from refusals or from other conditions", async () => {
   const { time, log, refuse, said } = rig();
-  const full = "a session holds limits.session_queue_bytes: its oldest deliveries are dropped";
+  const full = "a subscriber's queue is full; its oldest messages are dropped";
   for (let i = 0; i < MANY; i++) log.warn(full, { client: `absent-${i}` });
   assert.equal(said().length, MOST_SUBJECTS + 1);
   refuse(1, EVE);

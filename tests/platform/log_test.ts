@@ -67,27 +67,3 @@ Deno.test("what a client chose can neither end a line nor turn it round", () => 
     "",
   ]);
 });
-
-Deno.test("the hint of a full queue follows the shortage that has caused it", () => {
-  const disk = new FullDisk();
-  const log = new LogfmtLog("b", "info", systemClock, lineWriter(disk));
-  const message = "a session holds limits.session_queue_bytes: its oldest deliveries are dropped";
-  log.warn(message, { shortage: "low_storage" });
-  assert.match(
-    disk.lines()[0],
-    /shortage=low_storage hint="[^"]*Raise the provider's max_bytes."$/,
-  );
-});
-
-Deno.test("a message that is hard to understand keeps its text and ends with a hint", () => {
-  const disk = new FullDisk();
-  const log = new LogfmtLog("b", "info", systemClock, lineWriter(disk));
-  log.warn("what the file says otherwise than at the start waits for a restart", { keys: 1 });
-  log.warn("refused a publish", { code: 135 });
-  assert.deepEqual(disk.lines(), [
-    'WARN "what the file says otherwise than at the start waits for a restart" keys=1 ' +
-    'hint="These changed settings need a restart."',
-    'WARN "refused a publish" code=135',
-    "",
-  ]);
-});

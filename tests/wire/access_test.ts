@@ -137,7 +137,7 @@ Deno.test("02b 7.3 a name with a wildcard gets nothing of the rule that holds it
   using client = await guarded.client("a/b", { clientId: "c" });
   await guarded.publish(client, "x/a/b/c", "1", 0x87);
   await guarded.publish(client, "y", "1");
-  await guarded.broker.line(/a rule grants this client nothing.*acl.yaml:1/);
+  await guarded.broker.line(/is ignored for this client.*acl.yaml:1/);
 });
 
 Deno.test("02b 7.4 figures of a user stand in place of the broker's", async () => {
@@ -201,7 +201,7 @@ Deno.test("a consumer is held at a record it may not read, and a reload that gra
   await guarded.publish(all, "log/open/a", "4");
   // Nothing overtakes the record it is held at.
   await dev.expectSilence(SILENCE_MS);
-  await guarded.broker.line(/held a consumer at a record/);
+  await guarded.broker.line(/delivery to a client is paused/);
 
   await guarded.reload({ acl: open });
   await dev.expectPublish("log/shut/a", "3");
@@ -318,9 +318,10 @@ Deno.test("what no member of a shared group may read is dropped, and holds up no
   const users = ["dev", "all"];
   const dev = (topic: string) =>
     acl({ dev: [`{topic: ${topic}, allow: [read]}`], all: EVERYTHING });
-  await using guarded = await Guarded.start({ users, acl: dev("a/#") }, {
-    broker: `operations: {listen: {tcp: {address: "127.0.0.1:${operations}"}}}`,
-  });
+  await using guarded = await Guarded.start(
+    { users, acl: dev("a/#") },
+    { broker: `operations: {listen: {tcp: {address: "127.0.0.1:${operations}"}}}` },
+  );
   using all = await guarded.client("all");
   using member = await guarded.client("dev", {
     cleanStart: false,
@@ -536,6 +537,6 @@ Deno.test("a listener without identities beside an ACL file is warned of at the 
     (place) => configuration(place, { acl: files.acl }, { listen }),
     place,
   );
-  const warning = await broker.line(/level=WARN.*not asked who they are/);
+  const warning = await broker.line(/level=WARN.*admits anonymous clients/);
   assert.match(warning, /listener=unknown/);
 });

@@ -14,7 +14,8 @@ const CHANNELS = [
 ].join("\n");
 
 const MOVED = "moved retained values into the channel that claims their topics";
-const DROPPED = "dropped retained values of topics that a channel claims";
+const DROPPED =
+  "deleted retained messages, because their topics now belong to an append or queue channel";
 const OUT_OF_REACH = "a channel keeps values whose topics its filter does not match";
 
 async function retain(house: House, topic: string, payload: string, options = {}): Promise<void> {
@@ -114,13 +115,16 @@ overBoth("02b 11 values that a filter no longer matches stay, and are counted at
 
 Deno.test("02b 12 a move that does not fit refuses the start, naming channel, provider and count", async () => {
   const config = (channels?: string) => (place: { directory: string }) =>
-    configurationText({ ...place, port, database: "" }, {
-      provider: "memory",
-      snapshotDir: `${place.directory}/snapshots`,
-      providerKeys: "max_bytes: 8KiB",
-      limits: "max_message_size: 1KiB\nmax_header_bytes: 1KiB",
-      channels,
-    });
+    configurationText(
+      { ...place, port, database: "" },
+      {
+        provider: "memory",
+        snapshotDir: `${place.directory}/snapshots`,
+        providerKeys: "max_bytes: 8KiB",
+        limits: "max_message_size: 1KiB\nmax_header_bytes: 1KiB",
+        channels,
+      },
+    );
   let port = 0;
   await using broker = await BrokerProcess.start((place) => {
     port = place.port;

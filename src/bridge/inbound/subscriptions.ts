@@ -212,7 +212,10 @@ export class PeerSubscriptions {
     } else {
       const reason = `the peer refused the subscription: ${refusalText(answer)}`;
       if (!this.refused.has(filter)) {
-        this.deps.warn("a bridge rule is held and tries again", { filter, reason });
+        this.deps.warn(
+          "the peer refuses a topic or the subscription of a bridge rule; the bridge tries again",
+          { filter, reason },
+        );
       }
       this.refused.set(filter, reason);
       this.retry.failed();

@@ -485,7 +485,9 @@ export class BridgeOutbox {
     }
     if (message.retain && !terms.retains && !this.#saidNoRetain) {
       this.#saidNoRetain = true;
-      this.deps.warn("the peer of a bridge retains nothing; values cross without the flag");
+      this.deps.warn(
+        "the peer of a bridge does not support retained messages; they are sent without the RETAIN flag",
+      );
     }
     const bare = connection.level === 4 || message.messageId === "";
     const delivery = {

@@ -118,7 +118,10 @@ export class Parking {
   ): TopicBackoff {
     if (owner.backoffs.size === 0) {
       const fields = { filter: owner.filter, topic, reason: refusal.reason };
-      this.deps.warn("a bridge rule is held and tries again", fields);
+      this.deps.warn(
+        "the peer refuses a topic or the subscription of a bridge rule; the bridge tries again",
+        fields,
+      );
     }
     const sinceMs = toMilliseconds(this.deps.context.clock.wall());
     const backoff = this.restore(owner, topic, records, {

@@ -228,7 +228,7 @@ export class BroadcastLog implements Flushable {
     if (now - totals.warnedAt < FULL_WARNING_MS) return;
     totals.warnedAt = now;
     this.context.log.warn(
-      "the session store is full: broadcasts are not kept for sessions and shared groups",
+      "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions",
       {
         messages: totals.messages,
         deliveries: totals.deliveries,

@@ -114,7 +114,7 @@ function disconnect(
   if (clientId === session.clientId) return refusal("a client cannot hang itself up");
   const hungUp = clientId !== undefined && deps.hangUp(clientId);
   if (hungUp) {
-    deps.context.log.info("hung up a client on request", {
+    deps.context.log.info("disconnected a client at an operator's request", {
       client: clientId,
       by: session.clientId,
     });

@@ -46,12 +46,15 @@ export function permit(
 function logWithheld({ withheld }: ClientRules, request: ConnectRequest, log: Log): void {
   for (const { role, rule } of withheld) {
     const { file, line } = rule.place;
-    log.warn("a rule grants this client nothing, for a name in it holds +, # or /", {
-      client: request.clientId,
-      user: request.user,
-      role,
-      rule: `${file}:${line}`,
-    });
+    log.warn(
+      "an ACL rule with %u or %c is ignored for this client, because its user name or client id contains +, # or /",
+      {
+        client: request.clientId,
+        user: request.user,
+        role,
+        rule: `${file}:${line}`,
+      },
+    );
   }
 }
 

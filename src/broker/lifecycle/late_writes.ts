@@ -55,7 +55,7 @@ export class LateWrites {
         if (!(error instanceof StorageFailure)) throw error;
         if (!failed) {
           this.context.log.error(
-            "cannot give a session back after a CONNACK that was not written; it is tried every second",
+            "cannot undo a failed session takeover in storage, and tries again every second; check the disk",
             { client, error: error.message },
           );
         }

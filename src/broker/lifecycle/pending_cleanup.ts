@@ -84,7 +84,9 @@ export class PendingCleanup {
     }
     if (this.#left.get(clientId) === left) this.#left.delete(clientId);
     if (this.#logged.delete(clientId)) {
-      this.context.log.error("what an ended session left is dropped now", { client: clientId });
+      this.context.log.error("the stored data of an ended session has now been deleted", {
+        client: clientId,
+      });
     }
     return true;
   }
@@ -105,9 +107,12 @@ export class PendingCleanup {
   #refused(clientId: string, error: unknown): void {
     if (this.#logged.has(clientId)) return;
     this.#logged.add(clientId);
-    this.context.log.error("cannot drop what an ended session left; it is tried every second", {
-      client: clientId,
-      error: errorText(error),
-    });
+    this.context.log.error(
+      "cannot delete the stored data of an ended session, and tries again every second; check the disk",
+      {
+        client: clientId,
+        error: errorText(error),
+      },
+    );
   }
 }

@@ -38,10 +38,13 @@ export class RefusedSessions {
     const refusal = this.#waiting.delete(session) && this.#refusal(session);
     if (!refusal) return;
     const { log, counters } = this.context;
-    log.warn("ended a session that holds a subscription refused now", {
-      client: session.clientId,
-      ...refusal,
-    });
+    log.warn(
+      "deleted a stored session, because the configuration no longer allows one of its subscriptions",
+      {
+        client: session.clientId,
+        ...refusal,
+      },
+    );
     counters.sessionsDropped.add("subscription_refused");
     await this.sessions.teardown.end(session, when);
   }

@@ -126,9 +126,14 @@ export class Withdrawals {
     const { log } = this.context;
     for (const outcome of await Promise.allSettled(writes)) {
       if (outcome.status === "fulfilled") continue;
-      log.error("cannot store that a right was taken away", { error: errorText(outcome.reason) });
+      log.error("cannot store that a session lost a permission; check the disk", {
+        error: errorText(outcome.reason),
+      });
     }
-    log.warn("ended what leaned on rights that were taken away", counts);
+    log.warn(
+      "removed the connections, sessions, shared subscriptions and Wills that needed rights that were taken away",
+      counts,
+    );
   }
 }
 

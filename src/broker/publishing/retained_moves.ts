@@ -93,11 +93,14 @@ export function logDropped(
       values,
     });
   } else {
-    log.warn("dropped retained values of topics that a channel claims", {
-      channel,
-      moved: 0,
-      dropped: values,
-    });
+    log.warn(
+      "deleted retained messages, because their topics now belong to an append or queue channel",
+      {
+        channel,
+        moved: 0,
+        dropped: values,
+      },
+    );
   }
 }
 

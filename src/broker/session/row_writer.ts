@@ -191,7 +191,7 @@ export class RowWriter implements Flushable {
 
   #refused(error: unknown): void {
     this.queue.context.log.error(
-      "cannot store what is on a session's wire; it is tried again",
+      "cannot store a session's in-flight messages, so its deliveries wait; check the disk",
       {
         client: this.session.clientId,
         error: errorText(error),

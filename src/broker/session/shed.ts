@@ -1,3 +1,4 @@
+import type { LogFields } from "../../platform/log/log.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";
 import { isSystem } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
@@ -11,14 +12,28 @@ const WARN_EVERY_MS = 60_000;
  */
 const warnedAt = new WeakMap<Session, number>();
 
+const SHORTAGE_REMEDIES: ReadonlyMap<string | undefined, string> = new Map([
+  ["low_storage", "raise the provider's max_bytes"],
+  ["disk_full", "make room on the disk"],
+  ["low_memory", "raise limits.memory"],
+]);
+
+/** The log fields of a full queue. `remedy` applies unless a shortage kept the queue from growing. */
+export function fullQueueFields(cause: string | undefined, remedy: string): LogFields {
+  return {
+    ...cause && cause !== "queue_full" && { shortage: cause },
+    remedy: SHORTAGE_REMEDIES.get(cause) ?? remedy,
+  };
+}
+
 export function shedForRoom(session: Session, { counters, clock, log }: Context, cause?: string) {
   counters.sessionDeliveriesDropped.add("session_queue_full");
   const now = clock.monotonic();
   if (now - (warnedAt.get(session) ?? -Infinity) < WARN_EVERY_MS) return;
   warnedAt.set(session, now);
-  log.warn("a session holds limits.session_queue_bytes: its oldest deliveries are dropped", {
+  log.warn("a subscriber's queue is full; its oldest messages are dropped", {
     client: session.clientId,
-    ...cause && cause !== "queue_full" && { shortage: cause },
+    ...fullQueueFields(cause, "raise limits.session_queue_bytes, or use an append channel"),
   });
 }
 

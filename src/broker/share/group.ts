@@ -6,6 +6,7 @@ import type { BroadcastLog, MemoryRecipient, Recipient } from "../broadcast/log.
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { Owed } from "../broadcast/owed.ts";
 import type { Session } from "../session/session.ts";
+import { fullQueueFields } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { Backlog, type BacklogOwner, type DueDelivery } from "./backlog.ts";
 import { Member } from "./member.ts";
@@ -264,8 +265,8 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.#overflowing = true;
     const remedy = "more members, or an append channel for its topics";
     this.context.log.warn(
-      "a shared group holds limits.session_queue_bytes: its oldest messages are dropped",
-      { group: this.name, ...cause === "queue_full" ? { remedy } : { shortage: cause } },
+      "a shared subscription's queue is full; its oldest messages are dropped",
+      { group: this.name, ...fullQueueFields(cause, remedy) },
     );
   }
 

@@ -133,7 +133,7 @@ export class IngestRetention {
     } catch (error) {
       // During shutdown the provider refuses the sweep, which needs no log line.
       if (this.#stopped) return;
-      this.context.log.error("an ingest table could not be swept; it is again at its next turn", {
+      this.context.log.error("retention failed on a table; it is tried again", {
         table: name,
         error: errorText(error),
       });

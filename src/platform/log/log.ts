@@ -1,5 +1,4 @@
 import { type Clock, toMilliseconds } from "../time/clock.ts";
-import { LOG_HINTS, SHORTAGE_HINTS } from "./hints.ts";
 import { SecretValues } from "../text/secret_values.ts";
 import { visible } from "../text/visible.ts";
 
@@ -87,8 +86,7 @@ export class LogfmtLog implements Log {
         if (field !== undefined) line += ` ${key}=${this.#value(field)}`;
       }
     }
-    const hint = SHORTAGE_HINTS.get(fields?.shortage) ?? LOG_HINTS.get(msg);
-    return hint === undefined ? `${line}\n` : `${line} hint=${quoted(hint)}\n`;
+    return `${line}\n`;
   }
 
   #value(field: string | number | bigint | boolean): string {

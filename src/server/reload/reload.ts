@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { packetTrace } from "../../broker/diagnostics/trace.ts";
-import { changedKeys, waitingForRestart } from "../../config/changes.ts";
+import { waitingForRestart } from "../../config/changes.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { type ConfigurationPair, type ReloadRoom, settingsInForce } from "../../config/in_force.ts";
 import type { PreparedReload } from "../../config/prepared_reload.ts";
@@ -20,9 +20,6 @@ import { renewCertificates } from "../services/certificates.ts";
 
 /** A warning lists at most this many of the changed keys that need a restart. */
 const MOST_KEYS = 5;
-
-/** The keys of channels, routes, storage and addresses, some of which a reload applies. */
-const SEEMS_TO_NEED_A_RESTART = /^(channels|ingest|broker\.storage)\.|(peer|proxy|url)$/;
 
 /**
  * Prepares a configuration reload for one component: reads its new settings without applying them.
@@ -94,9 +91,7 @@ export async function reload(
   const settings = settingsInForce(running.inForce, loading, { ...room, heldTables });
   const next = resolve(settings, file);
   await pace.yieldIfDue();
-  // These comparisons come first, so that they do not lengthen the pause in which the changes apply.
-  const applied = changedKeys(running.inForce.settings, settings);
-  await pace.yieldIfDue();
+  // This comparison comes first, so that it does not lengthen the pause in which the changes apply.
   const waiting = waitingForRestart(settings, loading.settings);
   await pace.yieldIfDue();
   const changes: PreparedReload[] = [];
@@ -112,9 +107,11 @@ export async function reload(
   running.written = loading.settings;
   for (const change of changes) change.apply();
   await Promise.all(changes.map((change) => change.enforce?.(log)));
-  logReloaded(log, file, applied);
+  log.info("reloaded; the changes apply now, unless a warning says that they need a restart", {
+    file,
+  });
   if (waiting.length > 0) {
-    log.warn("what the file says otherwise than at the start waits for a restart", {
+    log.warn("a changed setting waits for a restart", {
       keys: waiting.length,
       first: waiting.slice(0, MOST_KEYS).join(","),
     });
@@ -123,23 +120,6 @@ export async function reload(
   logRetention(log, settings, before.settings);
   for (const change of changes) change.report(log);
   return waiting;
-}
-
-/** Operators search for the first message, so it stays wherever it is not wrong about this reload. */
-function logReloaded(log: Log, file: string, applied: readonly string[]): void {
-  if (!applied.some((key) => SEEMS_TO_NEED_A_RESTART.test(key))) {
-    log.info(
-      "reloaded; addresses, channels, routes, limits and storage change with a restart only",
-      {
-        file,
-      },
-    );
-    return;
-  }
-  log.info(
-    "reloaded; listeners' addresses, a channel's filter, a removed table's routes, broker.limits and storage providers change with a restart only",
-    { file },
-  );
 }
 
 export function logRetention(log: Log, settings: Settings, before?: Settings): void {

@@ -190,7 +190,7 @@ export class AmqpService {
       await this.#amqp?.stop();
     } catch (error) {
       context.log.error(
-        "what AMQP clients settled could not all be stored; it is delivered again",
+        "some AMQP acknowledgements were not stored; those messages are delivered again after the next start",
         {
           error: errorText(error),
         },

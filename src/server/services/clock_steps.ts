@@ -19,7 +19,10 @@ export function followClockSteps(
 ): void {
   systemClock.follow(async (step) => {
     const fields = { by_ms: toMilliseconds(step.by) };
-    log.warn("the system clock was set; the times of this run move with it", fields);
+    log.warn(
+      "the system clock was set; the times stored since the start are being corrected",
+      fields,
+    );
     stepped(step);
     const moved = Promise.withResolvers<void>();
     const rollups = tables()?.maintenance.followStep(step, moved.promise);
@@ -32,11 +35,16 @@ export function followClockSteps(
     // A machine that always boots in 1970 may never run until the next regular sweep.
     if (step.from < datedFrom(systemClock.wall())) sweep();
     const failed = outcomes.find((outcome) => outcome.status === "rejected");
-    if (failed === undefined) log.info("stored times follow the clock", fields);
-    else {log.error("some stored times stay as the clock was before it was set", {
-        ...fields,
-        error: errorText(failed.reason),
-      });}
+    if (failed === undefined) log.info("the stored times were corrected to the new clock", fields);
+    else {
+      log.error(
+        "some stored times could not be corrected to the new clock; retention may delete those records early or late",
+        {
+          ...fields,
+          error: errorText(failed.reason),
+        },
+      );
+    }
   });
   const look = () => {
     systemClock.wall();

@@ -259,10 +259,13 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   }
 
   protected untold(error: unknown): void {
-    this.log.error("a publisher could not be told what became of its publish", {
-      provider: this.name,
-      error: errorText(error),
-    });
+    this.log.error(
+      "an acknowledgement or a delivery may be missing after an internal error; please report this bug",
+      {
+        provider: this.name,
+        error: errorText(error),
+      },
+    );
   }
 
   /** The number of transactions and reads that have failed since startup. */

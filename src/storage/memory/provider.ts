@@ -240,10 +240,13 @@ export class MemoryProvider implements Provider {
     };
     log.info("a memory provider is bounded", fields);
     if (used <= maxBytes - reserveBytes) return;
-    log.warn("a memory provider holds more than its bound: publishes wait for room", {
-      ...fields,
-      session_bytes: this.#sessions.bytes(),
-    });
+    log.warn(
+      "the loaded snapshots fill a memory provider's max_bytes; publishes are refused until there is room",
+      {
+        ...fields,
+        session_bytes: this.#sessions.bytes(),
+      },
+    );
   }
 
   append(channel: string): AppendStore {
@@ -292,10 +295,13 @@ export class MemoryProvider implements Provider {
     try {
       entry.settled(failure);
     } catch (error) {
-      this.options.log.error("a publisher could not be told what became of its publish", {
-        provider: this.name,
-        error: errorText(error),
-      });
+      this.options.log.error(
+        "an acknowledgement or a delivery may be missing after an internal error; please report this bug",
+        {
+          provider: this.name,
+          error: errorText(error),
+        },
+      );
     }
   }
 

@@ -556,11 +556,14 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   }
 
   #sayNotWhole(why: string): void {
-    this.options.log.warn("the log of a storage provider stays beside its file at this stop", {
-      provider: this.name,
-      path: this.options.filePath,
-      error: why,
-    });
+    this.options.log.warn(
+      "the -wal file still holds data after this stop; keep it with the database, also in a copy",
+      {
+        provider: this.name,
+        path: this.options.filePath,
+        error: why,
+      },
+    );
   }
 }
 
@@ -619,12 +622,12 @@ function groupId(group: string): number {
 function warnOfPlace(path: string, provider: string, log: Log): void {
   if (isMountOfItsOwn(path)) {
     log.warn(
-      "a database file is a mount of its own: after a kill, what was acknowledged stays behind in its log and is lost with the container; mount its folder instead",
+      "only the database file is mounted, so a kill can lose acknowledged messages with its -wal file; mount its folder instead",
       { provider, path, log_file: `${path}-wal` },
     );
   } else if ((Deno.statSync(path).nlink ?? 1) > 1) {
     log.warn(
-      "a database file has a hard link: whoever opens it by the other name misses its log and its lock",
+      "a database file has a hard link, and opening that can corrupt it; remove the link",
       { provider, path },
     );
   }

@@ -44,7 +44,7 @@ Deno.test("D8.20 D8.21 a full disk of the server refuses, passes QoS 0 on, and l
   await using _full = await failWrites("53100");
   using back = await resume();
   for (let i = 0; i < 10; i++) await taken(back, "alarm/smoke", `${i}`);
-  assert.ok(!broker.lines.some((line) => line.includes("broadcasts are not kept")));
+  assert.ok(!broker.lines.some((line) => line.includes("are not queued for")));
 });
 
 Deno.test("D8.50 D8.51 a durable publisher keeps what a full, read-only or absent server cannot take", async () => {

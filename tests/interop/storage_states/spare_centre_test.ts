@@ -47,7 +47,7 @@ Deno.test("a gateway stays with its centre through a passing error, and while it
   using meter = await WireClient.connected(gateway.port);
   using reader = await WireClient.connected(first.port);
   await subscribed(reader, "log/#");
-  for (const [reading, line] of [["1", "rule is held"], ["2", "finds no spare"]]) {
+  for (const [reading, line] of [["1", "of a bridge rule;"], ["2", "finds no spare"]]) {
     const repair = card.turn("read-only");
     await published(meter, "log/a", reading);
     await gateway.said(new RegExp(`${line}|link down`));

@@ -280,7 +280,7 @@ Deno.test("a verified certificate that names nobody is let in, and said", async 
     certified: devices.issue({}),
   });
   await exchange(client, "nameless");
-  await broker.line(/names nobody" listener=mutual /);
+  await broker.line(/gives no user name" listener=mutual /);
 });
 
 Deno.test("SIGHUP: the next handshake gets the new certificate, open connections stay", async () => {

@@ -93,7 +93,7 @@ async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean>
     );
   }
   assert.equal(
-    warnings.filter((line) => line.includes("older than the last stop: what came")).length,
+    warnings.filter((line) => line.includes("older than the last stop, which did not")).length,
     stale.length,
   );
   const { kept, abandoned } = await third.recoverHolds(() => true);
@@ -187,7 +187,7 @@ Deno.test("Y10 writes that fail are all reported, and their predecessors stay", 
       assert.equal(found.get(file), (old ? before : after).get(file), file);
     }
     assert.equal(
-      fixture.said().filter((line) => line.includes("what came after it is lost")).length,
+      fixture.said().filter((line) => line.includes("the newer data is lost")).length,
       3,
     );
     await fixture.stop(third);

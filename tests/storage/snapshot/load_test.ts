@@ -300,10 +300,13 @@ Deno.test("sessions are held against the log beside them", () =>
       cursor: 0,
       inFlight,
     });
-    put([["a", 4], ["gone", 3]], [
-      image("a", [sent(1, 2), sent(2, 2, "g"), sent(3, 3, "g"), sent(4, 4), sent(5, 6)]),
-      image("b", []),
-    ]);
+    put(
+      [["a", 4], ["gone", 3]],
+      [
+        image("a", [sent(1, 2), sent(2, 2, "g"), sent(3, 3, "g"), sent(4, 4), sent(5, 6)]),
+        image("b", []),
+      ],
+    );
     const provider = await fixture.start(directory);
     const { sessions } = await provider.sessions().load();
     assert.deepEqual(
@@ -335,7 +338,10 @@ Deno.test("S79 a snapshot over the bound loads whole, is charged, and is reporte
     await fixture.stop(before);
     const provider = await fixture.start(directory, STORES, bound);
     assert.equal(provider.statistics().bytes, bytes);
-    assert.match(fixture.said().join("\n"), /holds more than its bound.*publishes_stop_at=80/);
+    assert.match(
+      fixture.said().join("\n"),
+      /snapshots fill a memory provider.*publishes_stop_at=80/,
+    );
     assert.match(fixture.said().join("\n"), /session_bytes=3503/);
     const full = [appended(provider.append("events"), message("t", "x"))];
     assert.equal(await submit(provider, full), "full");

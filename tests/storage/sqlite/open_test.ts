@@ -154,10 +154,10 @@ Deno.test("a channel stored as another type stops the open and changes nothing",
   inTempDir(async (file) => {
     await withProvider(file, READINGS, () => Promise.resolve());
     assert.equal(
-      await refusal(file, [{ channel: "new", kind: "append" }, {
-        channel: "readings",
-        kind: "queue",
-      }]),
+      await refusal(file, [
+        { channel: "new", kind: "append" },
+        { channel: "readings", kind: "queue" },
+      ]),
       'storage FILE: channel "readings" is stored as type append and configured as queue; ' +
         "give it the stored type, or another name or storage",
     );
@@ -193,7 +193,8 @@ Deno.test("what is kept of channels that are not configured is said once, and le
       { channel: "readings", kind: "append" },
       { channel: "repairs", kind: "queue" },
     ];
-    const said = "channels are stored here and not configured; what they keep is out of reach";
+    const said =
+      "the database has channels that are not configured; their data is kept but not served";
     await withProvider(file, before, async ({ provider, log }) => {
       const lamps = provider.latest("lamps");
       for (const topic of ["lamp/1", "lamp/2"]) {

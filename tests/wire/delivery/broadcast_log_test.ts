@@ -79,7 +79,7 @@ overBoth(
     // The loss shows before the session returns, which may be after a restart.
     const evicted = house.counters.deliveriesEvicted;
     const warning =
-      "the session store is full: broadcasts are not kept for sessions and shared groups";
+      "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
     assert.equal(house.lines(warning).length, 1);
     const { client } = await durable(house, "a");
     const topics: number[] = [];
@@ -117,7 +117,7 @@ overBoth(
     await nothingMore(client);
     assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 1);
     const warning =
-      "the session store is full: broadcasts are not kept for sessions and shared groups";
+      "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
     assert.equal(house.lines(warning).length, 1);
     // A retained one is refused for its own room only.
     house.faults.refuse("submit", "full", 1);

@@ -42,14 +42,18 @@ function wholeBurst(share: string, expiry: number, qos: number): Rule {
   };
 }
 
-rules("a burst arrives whole", {}, {
-  "at a clean session": wholeBurst("", 0, 1),
-  "at a durable session": wholeBurst("", 60, 1),
-  "at QoS 0": wholeBurst("", 0, 0),
-  "at a group of clean sessions": wholeBurst("$share/g/", 0, 1),
-  "at a group of durable sessions": wholeBurst("$share/g/", 60, 1),
-  "at a group at QoS 0": wholeBurst("$share/g/", 60, 0),
-});
+rules(
+  "a burst arrives whole",
+  {},
+  {
+    "at a clean session": wholeBurst("", 0, 1),
+    "at a durable session": wholeBurst("", 60, 1),
+    "at QoS 0": wholeBurst("", 0, 0),
+    "at a group of clean sessions": wholeBurst("$share/g/", 0, 1),
+    "at a group of durable sessions": wholeBurst("$share/g/", 60, 1),
+    "at a group at QoS 0": wholeBurst("$share/g/", 60, 0),
+  },
+);
 
 overBoth(
   "a slow reader is waited for, and one that reads nothing is not",
@@ -94,7 +98,7 @@ overBoth("a group at its bound is named in the log once", {}, async (house) => {
   await burst(house, "x", 30);
   assert.equal(house.counters.sharesDropped.get("backlog_full"), 10);
   const lines = house.lines(
-    "a shared group holds limits.session_queue_bytes: its oldest messages are dropped",
+    "a shared subscription's queue is full; its oldest messages are dropped",
   );
   assert.deepEqual(lines.map(({ fields }) => fields?.group), ["$share/g/x"]);
 }, ["memory"]);

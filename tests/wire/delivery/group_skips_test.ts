@@ -8,7 +8,8 @@ import { until } from "../../support/wait.ts";
 const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
 const GROUP = "$share/g/log/x";
 const LARGE = "x".repeat(1_000);
-const HELD = "held a group at a record that no connected member may read or can take";
+const HELD =
+  "delivery to a group is paused, because the ACL or the Maximum Packet Size keeps the next record from every connected member";
 
 async function smallMember(house: House, filter: string, expiry: number, qos = 1) {
   const properties = { maximumPacketSize: 500 };

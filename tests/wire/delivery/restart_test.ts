@@ -73,9 +73,11 @@ async function check(house: House, kept: boolean): Promise<void> {
   await client.expectPubcomp(21, kept ? 0 : 0x92);
   using reader = await house.client({ clientId: "reader" });
   await reader.subscribe({
-    subscriptions: [{ filter: "log/#", qos: 1 }, { filter: "values/#", qos: 1 }, {
-      filter: "retained",
-    }],
+    subscriptions: [
+      { filter: "log/#", qos: 1 },
+      { filter: "values/#", qos: 1 },
+      { filter: "retained" },
+    ],
   });
   await reader.expectSuback(1, [1, 1, 0]);
   const stored = await takenAll(reader, kept ? 5 : 0);
@@ -123,7 +125,7 @@ overBoth(
   },
   async (house) => {
     const warning =
-      "nothing outlives this process: every provider in use is memory without a snapshot";
+      "all data and sessions are lost at a stop; use a sqlite provider or set snapshot_dir";
     assert.equal(house.lines(warning).length, 1);
     await fill(house);
     await house.restart();
@@ -311,11 +313,10 @@ sized:
 `,
 }, async (house) => {
   const [line] = house.lines("retention sweeps run");
-  assert.deepEqual([line.level, line.fields.size_sweep_ms, line.fields.age_sweep_ms], [
-    "info",
-    1_000,
-    10_000,
-  ]);
+  assert.deepEqual(
+    [line.level, line.fields.size_sweep_ms, line.fields.age_sweep_ms],
+    ["info", 1_000, 10_000],
+  );
   using writer = await house.client({ clientId: "w" });
   const stores = ["aged", "sized"].map((name) => {
     const channel = house.broker.routes.channel(name);

@@ -257,8 +257,11 @@ for (const filter of ["x", SHARE]) {
     await send(house, "log/x", 130);
     await send(house, "x", 25);
     assert.deepEqual(causes(house), OF_STORAGE);
-    const { fields } = house.log.lines.find(({ msg }) => msg.includes("holds limits."));
-    assert.deepEqual([fields.shortage, fields.remedy], ["low_storage", undefined]);
+    const { fields } = house.log.lines.find(({ msg }) => msg.includes("queue is full; its oldest"));
+    assert.deepEqual(
+      [fields.shortage, fields.remedy],
+      ["low_storage", "raise the provider's max_bytes"],
+    );
   }, ["memory"]);
 
   Deno.test(`D8.72 ${filter} gives a disk what it lacks once, and the alert blames the disk`, async () => {

@@ -247,6 +247,9 @@ export class AppendCursor {
     if (filters !== undefined && page.end > from) return;
     this.#leavePage();
     // Fail here, or a damaged range without records would be read in an endless loop.
-    throw new StorageFailure("failed", "a channel read came back empty below its next offset");
+    throw new StorageFailure(
+      "failed",
+      "records are missing from the channel; run saguin --check-storage",
+    );
   }
 }

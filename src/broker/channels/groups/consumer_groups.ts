@@ -141,7 +141,10 @@ export class ConsumerGroups {
       const names = { group: name, channel: reader.channel.name };
       try {
         if (await this.forget(reader)) {
-          log.warn("forgot the position of a group", { ...names, why });
+          log.warn(
+            "deleted the position of a group without members; a new member begins at the channel's start",
+            { ...names, why },
+          );
         }
       } catch (error) {
         log.error("cannot remove the position of a group", { ...names, error: errorText(error) });

@@ -538,7 +538,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   #logHeld({ offset, message }: StoredRecord): void {
     this.#heldAt = offset;
     this.context.log.warn(
-      "held a group at a record that no connected member may read or can take",
+      "delivery to a group is paused, because the ACL or the Maximum Packet Size keeps the next record from every connected member",
       {
         channel: this.channel.name,
         group: this.group.name,

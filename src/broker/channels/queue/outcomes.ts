@@ -58,7 +58,7 @@ export class JobOutcomes {
       this.step("a job is done", held);
     } catch (error) {
       if (isUnwritable(error)) return this.#deleteLater(held.offer, error);
-      this.report("cannot resolve a job; it is offered again", offset, error);
+      this.report("cannot delete a finished job; a worker will get it again", offset, error);
       await this.giveBack(held, "return");
     }
   }

@@ -34,7 +34,7 @@ export function sayUnclaimed(all: readonly Unclaimed[], provider: string, log: L
   // The broker opens its own stores later, when it needs them.
   const unclaimed = all.filter(({ name, entries }) => entries > 0 && !isOwnStore(name));
   if (unclaimed.length === 0) return;
-  log.info("channels are stored here and not configured; what they keep is out of reach", {
+  log.info("the database has channels that are not configured; their data is kept but not served", {
     provider,
     channels: unclaimed.length,
     names: unclaimed.slice(0, MOST_NAMES).map(({ name }) => name).join(","),

@@ -177,12 +177,15 @@ export class SnapshotLoader {
     const { length } = state.holds;
     if (length === 0) return state;
     this.#abandonedHolds += length;
-    this.log.warn("held publishes of a snapshot older than the last stop are abandoned", {
-      provider: this.provider,
-      file: this.#path(file),
-      channel: state.name,
-      holds: length,
-    });
+    this.log.warn(
+      "dropped the unfinished QoS 2 publishes of a snapshot that is older than the last stop",
+      {
+        provider: this.provider,
+        file: this.#path(file),
+        channel: state.name,
+        holds: length,
+      },
+    );
     return { ...state, holds: [] };
   }
 
@@ -201,7 +204,7 @@ export class SnapshotLoader {
       }
       const { sessions, ended } = joinSessions(whole.content.sessions, log);
       if (ended > 0) {
-        this.log.info("sessions without a cursor in the broadcast log are ended", {
+        this.log.info("deleted stored sessions whose data was incomplete", {
           provider: this.provider,
           sessions: ended,
         });
@@ -243,15 +246,21 @@ export class SnapshotLoader {
     const { header } = opened;
     const times = { written_at: moment(header.writtenAt), stopped_at: moment(last.at) };
     if (header.writtenAt < last.at && last.files?.has(file) === false) {
-      this.log.info("a snapshot that the last run left out is back as it was", {
-        ...fields,
-        ...times,
-      });
+      this.log.info(
+        "loaded the old snapshot of a channel that was not configured in the last run",
+        {
+          ...fields,
+          ...times,
+        },
+      );
     } else if (header.writtenAt < last.at) {
-      this.log.warn("a snapshot is older than the last stop: what came after it is lost", {
-        ...fields,
-        ...times,
-      });
+      this.log.warn(
+        "a snapshot is older than the last stop, which did not write it; the newer data is lost",
+        {
+          ...fields,
+          ...times,
+        },
+      );
     } else if (header.writtenAt > last.at) {
       this.log.warn("a snapshot is newer than the manifest, which was not written", {
         ...fields,

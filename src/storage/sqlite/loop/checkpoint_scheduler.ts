@@ -127,10 +127,13 @@ export class CheckpointScheduler {
   #notCopied(why: string): void {
     if (this.#failing) return;
     this.#failing = true;
-    this.options.log.warn("cannot copy the log of a storage provider into its file", {
-      provider: this.options.provider,
-      error: why,
-    });
+    this.options.log.warn(
+      "a SQLite checkpoint failed, so the -wal file grows; check the free space and other programs' transactions",
+      {
+        provider: this.options.provider,
+        error: why,
+      },
+    );
   }
 
   #copied({ log, copied }: Copied, pass: number, thenReset: boolean): void {
