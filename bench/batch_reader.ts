@@ -52,7 +52,7 @@ async function read(reader: WireClient, progress: Progress): Promise<void> {
 console.log("| Topic | Published a second | Messages behind at the end |\n|---|--:|--:|");
 for (const [name, topic] of [["ordinary", "readings/a"], ["in an `append` channel", "log/a"]]) {
   await using broker = await BrokerProcess.start((place) =>
-    configurationText(place, { defaults: 2027, channels: "log: {type: append}" })
+    configurationText(place, { channels: "log: {type: append}" })
   );
   const telegraf = { clientId: "telegraf", level: 4, cleanStart: false, keepAlive: 60 };
   using reader = await WireClient.connected(broker.port, telegraf);

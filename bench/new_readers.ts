@@ -130,7 +130,7 @@ async function run(contender: Contender, shape: Shape) {
   };
 }
 
-const brokers = [saguin("this clone", { channels: APPEND, defaults: 2027 })];
+const brokers = [saguin("this clone", { channels: APPEND })];
 if (values.baseline) brokers.push(saguin("baseline", { channels: APPEND }, values.baseline));
 const rows: string[][] = [];
 for (const shape of values.shapes.split(",")) {

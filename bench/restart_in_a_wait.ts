@@ -23,7 +23,7 @@ const RUNS = values.smoke ? 1 : 5;
 const IN_FLIGHT = 100;
 
 const site = (channels?: string) => (place) =>
-  configurationText(place, { defaults: 2027, providerKeys: "page_size: 512", channels });
+  configurationText(place, { providerKeys: "page_size: 512", channels });
 
 async function retain({ port }: BrokerProcess, messages: number): Promise<void> {
   using client = await WireClient.connected(port);

@@ -46,6 +46,6 @@ export function singleValuePlot(
   };
   return plotSectionOf(meanwhile, () => choice, {
     ...options,
-    footer: noRowNote(table, chosen.topic),
+    footer: noRowNote(table),
   });
 }

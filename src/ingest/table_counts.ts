@@ -53,6 +53,14 @@ const TOO_LARGE: Advice = {
   setting: null,
 };
 
+const NO_ROW: Advice = {
+  kind: "too_large_for_row",
+  lost: true,
+  reason: "the AMQP message is too large for a row, so only its queues got it",
+  fix: "Send smaller messages, or raise broker.limits.max_message_size.",
+  setting: null,
+};
+
 const LATIN_1: Advice = {
   kind: "latin1",
   lost: false,
@@ -294,6 +302,12 @@ export class TableCounts {
     this.#count("doc", advice, topic, example ?? exampleOf(payload), toMilliseconds(timestamp));
   }
 
+  missedLarge(
+    { topic, payload, timestamp }: Pick<BorrowedMessage, "topic" | "payload" | "timestamp">,
+  ): void {
+    this.#count("doc", NO_ROW, topic, exampleOf(payload), toMilliseconds(timestamp));
+  }
+
   /** The most frequent cause comes first. */
   report(): Misfit[] {
     return [...this.#causes.values()].sort((a, b) => b.count - a.count)
@@ -333,7 +347,11 @@ export class TableCounts {
     if (!advice.lost) return;
     const before = this.misfits.get(column) ?? 0;
     this.misfits.set(column, before + 1);
-    if (before > 0) return;
+    if (advice === NO_ROW && count === 1) {
+      const fields = { table: this.name, topic, remedy: "raise broker.limits.max_message_size" };
+      this.log.warn("an AMQP message is too large for a row, so only its queues get it", fields);
+    }
+    if (before > 0 || advice === NO_ROW) return;
     // This is the column's first misfit, and one value is no reason for another type.
     const { setting } = this.#offered(advice, column, topic);
     this.log.warn("a value does not fit its column and stays in the document", {

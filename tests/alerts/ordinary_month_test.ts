@@ -67,17 +67,15 @@ Deno.test("a month of an ordinary site, with an upgrade and a week switched off,
   using phone = new Receiver();
   using hook = new Receiver();
   await using site = new BackedUpSite({
-    defaults: 2027,
     limits: "session_queue_bytes: 1MiB\nmax_message_size: 256KiB",
     channels: channels(4),
     ingest: tables("n: INTEGER"),
   });
   const { directory, database } = site.place;
-  const topics = [{ direction: "out", filter: "events/#" }, {
-    direction: "out",
-    filter: "bell",
-    keep: "1MiB",
-  }];
+  const topics = [
+    { direction: "out", filter: "events/#" },
+    { direction: "out", filter: "bell", keep: "1MiB" },
+  ];
   const bridges = {
     hook: hook.webhook([], { topics }),
     phone: phone.webhook(["$SYS/alerts/#"]),

@@ -20,7 +20,7 @@ const about = (...names: string[]) =>
 class Site extends LossSite {
   static open(options = {}, keys = "retention_bytes: 64KiB"): Promise<Site> {
     const channels = `log: {type: append, ${keys}}`;
-    return new Site("reader_passed/log", { defaults: 2027, channels, ...options }).opened();
+    return new Site("reader_passed/log", { channels, ...options }).opened();
   }
 
   get store() {

@@ -6,7 +6,6 @@ import { WireClient } from "../support/wire.ts";
 
 Deno.test("unanswered publishes excuse only the silence of a client that they may have stalled", async () => {
   await using server = await InProcessServer.start({
-    defaults: 2027,
     ingest: "routes: [{filter: meter/#, table: meter}]",
     alerts: "rules: {silent: {table: meter, silent_for: 1m}}",
   });

@@ -90,7 +90,8 @@ export class ManualTime implements Clock, Timers {
     const end = this.#ms + ms;
     await quiet();
     while (this.#fireNext(end)) await quiet();
-    this.#ms = end;
+    // A wait of `store_after` may have moved the clock further meanwhile.
+    this.#ms = Math.max(this.#ms, end);
   }
 }
 
@@ -192,19 +193,22 @@ export class CoreRig {
   readonly provider: MemoryProvider;
   #ids = 0;
 
-  /** @param keys values of `broker.session`, such as `{ resumeAtFloor: true }` */
+  /** @param keys values of `broker.session`, such as `{ ackCommitIntervalMs: 50 }` */
   constructor(keys: Partial<typeof CONFIGURATION.session> = {}) {
     const session = { ...CONFIGURATION.session, ...keys };
-    this.context = coreContext({ ...CONFIGURATION, session }, {
-      clock: this.time,
-      timers: this.time,
-      log: this.log,
-      ids: {
-        messageId: () => `id-${++this.#ids}`,
-        token: (bytes) => String(++this.#ids).padStart(2 * bytes, "0"),
+    this.context = coreContext(
+      { ...CONFIGURATION, session },
+      {
+        clock: this.time,
+        timers: this.time,
+        log: this.log,
+        ids: {
+          messageId: () => `id-${++this.#ids}`,
+          token: (bytes) => String(++this.#ids).padStart(2 * bytes, "0"),
+        },
+        counters: this.counters,
       },
-      counters: this.counters,
-    });
+    );
     this.provider = new MemoryProvider({
       name: "store",
       maxBytes: undefined,

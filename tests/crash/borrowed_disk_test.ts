@@ -11,11 +11,10 @@ import { WireClient } from "../support/wire.ts";
 function startOn(disk: SmallDisk, more = {}): Promise<BrokerProcess> {
   return BrokerProcess.start(
     (place) =>
-      configurationText({ ...place, database: `${disk.path}/broker.db` }, {
-        defaults: 2027,
-        channels: "log: {type: append}",
-        ...more,
-      }),
+      configurationText(
+        { ...place, database: `${disk.path}/broker.db` },
+        { channels: "log: {type: append}", ...more },
+      ),
     undefined,
     () => disk.command(),
   );

@@ -11,7 +11,6 @@ const DELETED = /retention removed records/;
 
 const keeping = (bytes: string) => (place) =>
   configurationText(place, {
-    defaults: 2027,
     channels: `log: {type: append, retention_bytes: ${bytes}}`,
   });
 

@@ -11,7 +11,6 @@ const ENDED = /storage is nearly full, so a deletion waits no longer/;
 
 const site = (bytes: string, others = "") => (place) =>
   configurationText(place, {
-    defaults: 2027,
     channels: `log: {type: append, retention_bytes: ${bytes}}\n${others}`,
   });
 

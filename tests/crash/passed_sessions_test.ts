@@ -13,8 +13,7 @@ import { WireClient } from "../support/wire.ts";
 import { connect } from "../wire/delivery/passed_sessions.ts";
 
 const CHANNELS = "log: {type: append, retention_bytes: 4KiB, upgrade_qos: true}";
-const configuration = (place: Place) =>
-  configurationText(place, { defaults: 2027, channels: CHANNELS });
+const configuration = (place: Place) => configurationText(place, { channels: CHANNELS });
 
 Deno.test("D11.40 a session and its gap outlast kills and a salvage", async () => {
   await using broker = await BrokerProcess.start(configuration);

@@ -139,7 +139,7 @@ for (const included of [false, true]) {
 Deno.test("N9 an AMQP publish with its channel record and its rows is one transaction", async () => {
   await using house = await AmqpHouse.open({
     ...CONFIG,
-    ingest: `include_amqp: true\n${CONFIG.ingest}`,
+    ingest: `${CONFIG.ingest}`,
   });
   using client = await bound(house);
   await client.call(amqp.confirmSelect(1), "select-ok");

@@ -39,7 +39,7 @@ async function mosquitto(file: string, port: number, lines: readonly string[]) {
 
 Deno.test(`D11.42 a mosquitto bridge with eight topic lines gets every stored record in ${STARTS} starts`, async () => {
   await using broker = await BrokerProcess.start((place) =>
-    configurationText(place, { defaults: 2027, channels: "events: {type: append}" })
+    configurationText(place, { channels: "events: {type: append}" })
   );
   using writer = await WireClient.connected(broker.port, { keepAlive: 0 });
   for (const topic of TOPICS) for (const value of VALUES) await published(writer, topic, value);

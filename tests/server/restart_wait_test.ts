@@ -31,7 +31,6 @@ Deno.test("a setting that waits for a restart is a problem at once, and an alert
 
 Deno.test("applied changes and other spellings need no restart, and a removed table is named", async () => {
   await using server = await InProcessServer.start({
-    defaults: 2027,
     limits: "max_message_size: 1MiB",
   });
   for (
@@ -52,7 +51,7 @@ Deno.test("applied changes and other spellings need no restart, and a removed ta
 });
 
 Deno.test("a table that is removed on the page is no problem, even if it was the last", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027, editsFile: "edits.yaml" });
+  await using server = await InProcessServer.start({ editsFile: "edits.yaml" });
   const edit = async (change) => {
     assert.equal(await server.status("POST", "/v1/operations/edits", change), 200);
     assert.deepEqual(await server.problems(KIND), []);

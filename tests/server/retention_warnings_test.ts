@@ -73,7 +73,7 @@ for (const [provider, defaults] of [["sqlite", 2027], ["memory", undefined]] as 
 }
 
 Deno.test("a reload that shortens the period of a latest channel reads none of its payloads", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027, ...limits("30d", "2MiB") });
+  await using server = await InProcessServer.start({ ...limits("30d", "2MiB") });
   await server.publish(["state/a", "1"]);
   await server.restart(10 * DAY);
   server.broker.routes.channel("state")!.store.scan = () => assert.fail("the values were read");

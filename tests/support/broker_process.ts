@@ -31,8 +31,6 @@ export interface Place {
 
 /** The parts of a configuration that tests vary; the rest is the least that loads. */
 export interface BrokerOptions {
-  /** The year of the line `defaults:`; absent, the file has no such line. */
-  readonly defaults?: 2027;
   /** Of the default provider. */
   readonly provider?: "sqlite" | "memory";
   /** Makes the default provider one of PostgreSQL. */
@@ -96,7 +94,6 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
   if (config.channels !== undefined) lines.push("channels:", indented(config.channels, 2));
   if (config.ingest !== undefined) lines.push("ingest:", indented(config.ingest, 2));
   if (config.alerts !== undefined) lines.push("alerts:", indented(config.alerts, 2));
-  if (config.defaults !== undefined) lines.unshift(`defaults: ${config.defaults}`);
   return lines.join("\n") + "\n";
 }
 

@@ -29,6 +29,7 @@ import type { BrokerOptions } from "./broker_process.ts";
 import { Faults } from "./faults.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
 import { storageThread } from "./storage_threads.ts";
+import { passStoreAfter } from "./store_after.ts";
 import { StoreActivity } from "./store_activity.ts";
 import { testFolder } from "./test_folder.ts";
 import { until } from "./wait.ts";
@@ -57,6 +58,7 @@ export class House implements AsyncDisposable {
   #listener!: MqttListener;
   #storageTimers!: HeapTimers;
   #activity!: StoreActivity;
+  #stopPassing!: () => void;
   #open = false;
   readonly #database: string;
 
@@ -84,11 +86,10 @@ export class House implements AsyncDisposable {
     const { snapshots, ...config } = this.config;
     const snapshotDir = snapshots === true ? `${this.directory}/snapshots` : undefined;
     if (snapshotDir !== undefined) Deno.mkdirSync(snapshotDir, { recursive: true });
-    this.configuration = loadOptions({ ...config, snapshotDir }, {
-      directory: this.directory,
-      port: 0,
-      database: this.#database,
-    });
+    this.configuration = loadOptions(
+      { ...config, snapshotDir },
+      { directory: this.directory, port: 0, database: this.#database },
+    );
     this.#storageTimers = new HeapTimers(systemClock, (error) => {
       throw error;
     });
@@ -113,6 +114,7 @@ export class House implements AsyncDisposable {
       outside,
     );
     Object.assign(this, { broker, ingest, amqp });
+    this.#stopPassing = passStoreAfter(broker, time, config);
     this.#watch();
     const [listener] = this.configuration.mqtt.listeners;
     if (listener.kind === "unix") throw new Error("a house has one tcp or ws listener");
@@ -192,6 +194,7 @@ export class House implements AsyncDisposable {
   async stop(): Promise<void> {
     if (!this.#open) return;
     this.#open = false;
+    this.#stopPassing();
     this.#activity.close();
     this.faults.clear();
     this.#listener.stopAccepting();
@@ -216,6 +219,7 @@ export class House implements AsyncDisposable {
    */
   async crash(): Promise<void> {
     this.#open = false;
+    this.#stopPassing();
     this.#activity.close();
     this.#listener.stopAccepting();
     for (const provider of this.providers.values()) await provider.abandon();

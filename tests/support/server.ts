@@ -37,6 +37,7 @@ import { ask, basic } from "./http.ts";
 import type { PublishOptions } from "./mqtt_bytes.ts";
 import { freePort } from "./ports.ts";
 import { spawn } from "./same_thread.ts";
+import { passStoreAfter } from "./store_after.ts";
 import { testFolder } from "./test_folder.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
@@ -160,9 +161,11 @@ export class InProcessServer implements AsyncDisposable {
     const room = { isOpen: (name: string) => providers.has(name), hasAmqpQueue: () => false };
     const reloads = new Reloads(inForce, room, services.reloadParts(), log);
     services.serve(admission, reloads, time.monotonic());
+    const stopPassing = passStoreAfter(this.broker, time, this.options);
     this.#running = {
       reload: () => reloads.reload(),
       stop: async () => {
+        stopPassing();
         // A bridge waits for its last answers in steps of the clock.
         const creeping = services.features.bridges && setInterval(() => time.passAtOnce(1), 5);
         await reloads.stop();

@@ -271,9 +271,17 @@ const ONLY_SUSPENDED = refuse(
   "only a suspended binding or alternate exchange routes this message: its user lacks the right",
 );
 
-function routingRefusal({ full, onlySuspended, denied }: Publication): AmqpRefusal | undefined {
+const ONLY_FOR_A_TABLE = refuse(
+  Reply.PreconditionFailed,
+  "only a table takes this message, and it is larger than limits.max_message_size",
+);
+
+function routingRefusal(publication: Publication): AmqpRefusal | undefined {
+  const { full, onlySuspended, denied, tooLargeForRow } = publication;
   if (denied !== undefined) return denied;
   if (onlySuspended) return ONLY_SUSPENDED;
+  // A confirm would promise the row. A mandatory message is returned instead.
+  if (tooLargeForRow && !publication.routed && !publication.mandatory) return ONLY_FOR_A_TABLE;
   if (full?.bound === "broker.limits.memory") return NO_AMQP_MEMORY;
   return full &&
     refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);

@@ -1,16 +1,15 @@
-import type { Protocol } from "../../broker/publishing/copies.ts";
 import type { Accepted } from "../../broker/publishing/pipeline.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 import type { Session } from "../../broker/session/session.ts";
 import type { ShareGroup } from "../../broker/share/group.ts";
 
 /** Whether a subscriber, a bridge, a channel or a table takes a message on `topic`. */
-export function takenOutsideAmqp(publisher: Publisher, topic: string, origin: Protocol): boolean {
+export function takenOutsideAmqp(publisher: Publisher, topic: string): boolean {
   const { routes, broadcast, shares } = publisher.destinations;
   return routes.route(topic).kind === "channel" ||
     broadcast.subscribers(topic).some((session) => mayRead(session, topic)) ||
     shares.matching(topic).length > 0 ||
-    publisher.copying.some((each) => each.takes?.(topic, origin));
+    publisher.copying.some((each) => each.takes?.(topic));
 }
 
 /**
@@ -24,7 +23,7 @@ export function hasReceiver(publisher: Publisher, accepted: Accepted): boolean {
     publisher.destinations.broadcast.audience(message, subscribers).recipients.length > 0 ||
     groups.some((group) => group.keeps(message) || hasReaderOnline(group, topic)) ||
     // The first of the copies is that for AMQP's own queues.
-    copies.length > 1 && publisher.copying.some((each) => each.takes?.(topic, "amqp")) ||
+    copies.length > 1 && publisher.copying.some((each) => each.takes?.(topic)) ||
     publisher.certificates?.isBirth(message) === true;
 }
 

@@ -86,7 +86,7 @@ export class FromMqtt implements Copying {
     const full = queues.filter((queue) => queue.boundReached(payload.length, true) !== undefined);
     if (full.length === 0) return undefined;
     const taken = full.length < queues.length || retain ||
-      takenOutsideAmqp(this.publisher, topic, "mqtt");
+      takenOutsideAmqp(this.publisher, topic);
     if (!taken) return undefined;
     return new Set(full.filter((queue) => isReadersBoundedQueue(this.host, routing, queue)));
   }

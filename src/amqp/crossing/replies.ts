@@ -42,7 +42,7 @@ export class Replies {
     if (!host.permissions.mayPublishTo(user, topic, bodyBytes(message) === 0)) return undefined;
     const queue = host.addressed(message.routingKey);
     if (queue === undefined && restoredKey === undefined) return topic;
-    if (!(reads ?? takenOutsideAmqp(publisher, topic, "amqp"))) return undefined;
+    if (!(reads ?? takenOutsideAmqp(publisher, topic))) return undefined;
     return queue === undefined || this.#bypasses(queue, named, publish) ? topic : undefined;
   }
 

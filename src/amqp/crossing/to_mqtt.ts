@@ -103,7 +103,7 @@ export class ToMqtt implements Elsewhere {
       return refuse(Reply.AccessRefused, NO_GRANT.reason);
     }
     if (!crosses || !this.#tooLarge(message)) return undefined;
-    const copied = publisher.copying.some((each) => each.takes?.(topic, "amqp"));
+    const copied = publisher.copying.some((each) => !each.missedLarge && each.takes?.(topic));
     if (!copied && !this.#isTaken(topic)) return undefined;
     return refuse(
       Reply.PreconditionFailed,
@@ -124,6 +124,7 @@ export class ToMqtt implements Elsewhere {
     const topics = named.filter((topic) => {
       const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);
       if (cause !== undefined) host.counters.skippedToMqtt.add(cause);
+      if (cause === "too_large") this.#missLarge(publication, topic);
       return cause === undefined;
     });
     if (topics.length === 0) return;
@@ -157,6 +158,16 @@ export class ToMqtt implements Elsewhere {
     publication.handOver = requests.length === 1
       ? () => publisher.publish(requests[0], "", publication, 0, rules)
       : () => this.#publishAll(requests, publication, rules);
+  }
+
+  #missLarge(publication: Publication, topic: string): void {
+    if (this.#skipCause(topic) !== undefined) return;
+    for (const each of this.publisher.copying) {
+      if (each.missedLarge === undefined || !each.takes?.(topic)) continue;
+      const payload = bodyOf(publication.message);
+      each.missedLarge({ topic, payload, timestamp: this.host.clock.wall() });
+      publication.tooLargeForRow = true;
+    }
   }
 
   /** Notes who gets the message on one of its topics, and who misses it. */
@@ -204,7 +215,7 @@ export class ToMqtt implements Elsewhere {
 
   hasDestination({ handOver }: Publication, publish: AcceptedPublish): boolean {
     return handOver !== undefined &&
-      this.#topics(publish).some((topic) => takenOutsideAmqp(this.publisher, topic, "amqp"));
+      this.#topics(publish).some((topic) => takenOutsideAmqp(this.publisher, topic));
   }
 
   /** On `amq.topic`, each key in `CC` and `BCC` adds a topic. */
@@ -220,7 +231,7 @@ export class ToMqtt implements Elsewhere {
     const bytes = publish.message.propertyBytes + bodyBytes(publish.message);
     if (publish.keys.length === 1 || publish.keys.length * bytes <= MOST_COPIED_BYTES) return;
     const further = this.#topics(publish).slice(1).filter((topic) =>
-      this.#skipCause(topic) === undefined && takenOutsideAmqp(this.publisher, topic, "amqp")
+      this.#skipCause(topic) === undefined && takenOutsideAmqp(this.publisher, topic)
     );
     if (further.length * bytes <= MOST_COPIED_BYTES) return undefined;
     return refuse(

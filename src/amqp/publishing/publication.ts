@@ -79,6 +79,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
    * its `max_bytes`. The publish succeeds all the same.
    */
   lostAtBound = false;
+  /** A table takes the message's topic, but gets no row of this size. */
+  tooLargeForRow = false;
   /** Set if the ACL blocked the message from all its destinations. */
   denied: AmqpRefusal | undefined;
   /** The name of a destination queue that is among the largest users of memory, if any. */

@@ -59,7 +59,7 @@ export class Screening {
 
   /** If a table records the topic, marks the message as only for tables and returns true. */
   #keepRows(request: RelayedRequest): boolean {
-    if (!this.broker.peers.publisher.tables?.takes?.(request.topic, "mqtt")) return false;
+    if (!this.broker.peers.publisher.tables?.takes?.(request.topic)) return false;
     this.#forTables.add(request);
     return true;
   }

@@ -266,7 +266,7 @@ export async function seekSession(
   else {
     // Keep the position in a paused consumer, so that a CONNECT can check it against retention
     // without a read.
-    channel.join(session, position, false).pause(true);
+    channel.join(session, position).pause(true);
     moved(offset);
   }
 }

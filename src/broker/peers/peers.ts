@@ -53,7 +53,7 @@ export class Peers {
     const { routes, retained } = destinations;
     const home = destinations.providerOf(retained);
     const receipts = new Receipts(providers.map(roomIn), context);
-    const makesRows = (topic: string) => this.publisher.tables?.takes?.(topic, "mqtt") === true;
+    const makesRows = (topic: string) => this.publisher.tables?.takes?.(topic) === true;
     this.#erased = new ErasedFilters(home, context);
     const replays = new Replays(routes, this.#erased, receipts, makesRows);
     this.relays = new Relays(configuration, receipts, replays);

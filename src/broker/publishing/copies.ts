@@ -86,7 +86,12 @@ export interface Rights {
 export interface Copying {
   /** Returns a refusal if the destination has no space for a copy of an MQTT publish. */
   readonly noRoom?: (publish: OfferedMessage, rights: Rights | undefined) => Refusal | undefined;
-  takes?(topic: string, origin: Protocol): boolean;
+  takes?(topic: string): boolean;
+  /**
+   * Is told of an AMQP message on one of its topics that is too large for MQTT. A destination without
+   * this method has such a message refused.
+   */
+  missedLarge?(message: Pick<BorrowedMessage, "topic" | "payload" | "timestamp">): void;
   /**
    * Returns undefined if the message does not go to this destination. Called only for messages that
    * have passed all checks, and not for jobs in a `queue` channel, because a job goes to exactly
@@ -99,7 +104,7 @@ export interface Copying {
     request?: Sending,
   ) => Copies | undefined;
   /** Is told of a message that has passed all checks, but that storage keeps from `copies`. */
-  heard?(message: BorrowedMessage, origin: Protocol, request: Sending): void;
+  heard?(message: BorrowedMessage, request: Sending): void;
   /** Sends an `UrgentPublish` from memory, unless `told` has its receiver. Resolves on arrival. */
   passOn?(message: Message, told: WeakSet<object>): Promise<void> | undefined;
 }

@@ -247,8 +247,7 @@ export class Publisher implements Pipeline {
     const channel = channelOf(route);
     if (channel?.kind === "queue" || this.refusal(request, route, rules)) return;
     const message = held ?? this.messageOf(request, channel, clientId);
-    const origin = request.amqpCopies ? "amqp" : "mqtt";
-    for (const each of this.copying) each.heard?.(message, origin, request);
+    for (const each of this.copying) each.heard?.(message, request);
   }
 
   admitted(

@@ -17,10 +17,6 @@ const WEBHOOK =
 
 export const REFUSED_KEYS: readonly RefusedKey[] = [
   {
-    path: "broker.defaults",
-    says: "is not a key here; write it at the top level, without spaces before it",
-  },
-  {
     path: "broker.log_file",
     says: "does not exist: the log goes to standard output; remove it",
   },

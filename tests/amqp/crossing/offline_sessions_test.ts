@@ -95,7 +95,6 @@ Deno.test("a table and a bridge's buffer take a mandatory message, but a link th
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
     more: `
 ingest:
-  include_amqp: true
   routes: [{filter: table/#, table: readings}]
 bridges:
   up:

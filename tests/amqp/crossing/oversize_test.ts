@@ -12,7 +12,7 @@ Deno.test("a message too large for MQTT is refused where a channel, a table or a
       broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}, max_message_size: 1MiB}`,
       limits: "max_message_size: 64KiB",
       channels: "log: {type: append}",
-      ingest: 'include_amqp: true\nroutes: ["rows/#:t"]',
+      ingest: 'routes: ["rows/#:t"]',
     }) + `\nbridges: ${JSON.stringify({ up })}\n`
   );
   for (const key of ["nobody.a", "log.a", "rows.a", "bridged.a"]) {

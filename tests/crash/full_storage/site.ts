@@ -68,7 +68,7 @@ export class FullSite extends ProcessRig {
       limits: "max_message_size: 256KiB\nmax_client_id_length: 512",
       broker: [...listeners, "session: {will_grace: 1s}"].join("\n"),
       channels: CHANNELS,
-      ingest: "include_amqp: true\nroutes: [{filter: meter/#, table: meter}]",
+      ingest: "routes: [{filter: meter/#, table: meter}]",
       ...options,
     }) + `bridges: ${JSON.stringify({ up: to(this.peer, rules), ...bridges })}\n`;
   }

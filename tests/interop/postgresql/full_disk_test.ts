@@ -49,7 +49,7 @@ Deno.test("D8.20 D8.21 a full disk of the server refuses, passes QoS 0 on, and l
 
 Deno.test("D8.50 D8.51 a durable publisher keeps what a full, read-only or absent server cannot take", async () => {
   const providerKeys = "wait_for_database: 3s";
-  await using broker = await member({ url: server.url, defaults: 2027, providerKeys });
+  await using broker = await member({ url: server.url, providerKeys });
   await serving(broker);
   const connect = (clientId: string) =>
     WireClient.connected(broker.port, {

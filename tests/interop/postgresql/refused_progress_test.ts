@@ -16,7 +16,6 @@ async function duringDump() {
   const server = await InProcessServer.start({
     url: postgresql.url,
     providerKeys: `schema: ${schema}`,
-    defaults: 2027,
     channels: "log: {type: append, upgrade_qos: true}",
   });
   const words = "a1 b1 b2 c1 c2 c3".split(" ");

@@ -27,7 +27,7 @@ const CONNECTIONS = [
 
 async function startBroker(): Promise<BrokerProcess> {
   const broker = await BrokerProcess.start((place) =>
-    configurationText(place, { defaults: 2027, channels: "log: {type: append}" })
+    configurationText(place, { channels: "log: {type: append}" })
   );
   using device = await WireClient.connected(broker.port);
   await published(device, "ready", "yes", { retain: true });

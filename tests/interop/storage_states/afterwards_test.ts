@@ -24,7 +24,7 @@ Deno.test("D8.21 after lock_timeout, a QoS 0 reading is delivered and a resume i
 });
 
 Deno.test("D8.50 after lock_timeout, a durable session's publish gets no answer", async () => {
-  const options = { defaults: 2027, providerKeys: "lock_timeout: 5s" } as const;
+  const options = { providerKeys: "lock_timeout: 5s" } as const;
   await using site = await FullSite.start({ options });
   const { client } = await site.mqtt("5", { cleanStart: false });
   using other = openDatabase(site.database);

@@ -9,7 +9,7 @@ import { WornCard } from "../../support/worn_card.ts";
 
 Deno.test("a gateway leaves a read-only centre, and its spare gets every reading", async () => {
   using card = new WornCard();
-  const centre = { channels: CHANNELS, defaults: 2027 } as const;
+  const centre = { channels: CHANNELS } as const;
   await using first = await BridgeSite.start({ ...centre, command: card.command });
   await using spare = await BridgeSite.start(centre);
   const peer = [first, spare].map(({ port }) => `tcp://127.0.0.1:${port}`);

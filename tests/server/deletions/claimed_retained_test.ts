@@ -15,7 +15,7 @@ import { command } from "../../support/same_thread.ts";
 import { DAY, HOUR, InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 
-const SITE = { defaults: 2027, snapshots: true } as const;
+const SITE = { snapshots: true } as const;
 const RETAIN = { retain: true };
 const NONE = "other: {type: append}";
 const CHANNELS = "log: {type: append, start: tail}\njobs: {type: queue}\n" +
@@ -107,7 +107,7 @@ overBoth("a restart continues the day, and a wider filter begins it again", SITE
 });
 
 Deno.test("a restart within the day needs no read for each kept message", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   const fill = async (level: string) => {
     await server.publish(...Array.from({ length: 300 }, (_, n) => [`${level}/${n}`, "1", RETAIN]));
   };
@@ -133,7 +133,7 @@ Deno.test("a restart within the day needs no read for each kept message", async 
 });
 
 Deno.test("a restart within the day replaces a copy that fails its checksum", async () => {
-  await using house = await House.open({ defaults: 2027 });
+  await using house = await House.open();
   await retain(house, "state/a", "state/b");
   await restartWith(house, CHANNELS);
   {
@@ -170,7 +170,7 @@ overBoth("messages move into a latest channel without room to keep them twice", 
 }, ["memory"]);
 
 Deno.test("after a reload, the operator decides what becomes of claimed messages", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   await server.publish(
     ...["log", "jobs", "state"].map((name) => [`${name}/a`, "1", RETAIN] as const),
   );

@@ -4,7 +4,7 @@ import { DAY, InProcessServer } from "../../support/server.ts";
 
 /** Imports ninety days into new tables that keep thirty, and starts the broker. */
 export async function withOldImports(tables: string[], hasRun: boolean) {
-  const server = new InProcessServer({ defaults: 2027, alerts: "broker: true" });
+  const server = new InProcessServer({ alerts: "broker: true" });
   // Times before the start of the test's clock would count as those of an unset clock.
   server.time.passAtOnce(100 * DAY);
   if (hasRun) await server.start().then(() => server.stop());

@@ -10,7 +10,6 @@ const JOBS = "jobs: {type: queue}";
 const WEEK = 7 * 86_400;
 
 overBoth("a refused session ends when its client connects, or after a day of running", {
-  defaults: 2027,
   snapshots: true,
 }, async (house) => {
   for (const clientId of ["back", "away"]) {
@@ -32,7 +31,7 @@ overBoth("a refused session ends when its client connects, or after a day of run
 }, ["memory"]);
 
 Deno.test("a worker resumes its session if a reload has brought its queue back", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027, channels: JOBS });
+  await using server = await InProcessServer.start({ channels: JOBS });
   const login = { clientId: "worker", cleanStart: false, properties: { sessionExpiry: WEEK } };
   using worker = await WireClient.connected(server.port, login);
   await subscribed(worker, "$saguin/queue/jobs");

@@ -24,7 +24,7 @@ const said = ({ log }: InProcessServer, text: string) =>
   log.lines.filter(({ msg }) => msg === text);
 
 Deno.test("a wait is logged when it begins, and ends only once", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   const { calls } = waitIn(server);
   assert.equal(said(server, "a changed configuration will delete data after a wait").length, 1);
   for (const status of [200, 404]) {
@@ -34,7 +34,7 @@ Deno.test("a wait is logged when it begins, and ends only once", async () => {
 });
 
 Deno.test("a start waits until a full disk has ended its waits", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   const { calls, watch } = waitIn(server, { frees: () => sleep(20).then(() => Infinity) });
   watch.refusedForRoom("disk");
   await server.broker.deletions.lookAtRoom();
@@ -42,7 +42,7 @@ Deno.test("a start waits until a full disk has ended its waits", async () => {
 });
 
 Deno.test("a disk that stays short is not measured again for each small write", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   const { calls, watch } = waitIn(server);
   // No disk has room for another write of this size.
   watch.submitted(2 ** 60);
@@ -56,7 +56,7 @@ Deno.test("a disk that stays short is not measured again for each small write", 
 });
 
 Deno.test("a change that is taken back while a full disk weighs it deletes nothing", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   const frees = () => {
     server.broker.deletions.cancel("things");
     return Promise.resolve(Infinity);
@@ -68,11 +68,11 @@ Deno.test("a change that is taken back while a full disk weighs it deletes nothi
 });
 
 Deno.test("a wait that cannot be stored is a warning, unless its storage has closed", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
-  const failures = [[new StorageClosed("failed", "closed"), 0], [
-    new StorageFailure("failed", "broken"),
-    1,
-  ]];
+  await using server = await InProcessServer.start();
+  const failures = [
+    [new StorageClosed("failed", "closed"), 0],
+    [new StorageFailure("failed", "broken"), 1],
+  ];
   for (const [failure, warnings] of failures) {
     waitIn(server, { checkpoint: () => Promise.reject(failure) });
     await server.broker.deletions.stop();
@@ -89,7 +89,7 @@ Deno.test("without delay_deletions, the end of another alert does not speak of d
 });
 
 Deno.test("a slip that was taken back waits for a whole day when it is made again", async () => {
-  await using server = await InProcessServer.start({ defaults: 2027 });
+  await using server = await InProcessServer.start();
   const restartWith = (channels?: string) => {
     server.configure({ channels });
     return server.restart();

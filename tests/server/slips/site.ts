@@ -136,7 +136,6 @@ export async function playSlips(
   while (order.length > 0) {
     const { options, select } = storage?.() ?? {};
     await using site = new OldSite({
-      defaults: 2027,
       limits: "max_session_expiry: 300d",
       ...good,
       ...options,

@@ -40,7 +40,7 @@ for (const interval of INTERVALS) {
         `retained: {${waits}}`,
       ].join("\n"),
       channels: "history: {type: append}",
-      ingest: `include_amqp: true\nroutes: [{filter: plant/#, table: plant, ${waits}}]`,
+      ingest: `routes: [{filter: plant/#, table: plant, ${waits}}]`,
     });
     using sensor = await WireClient.connected(server.port);
     await fill(sensor);

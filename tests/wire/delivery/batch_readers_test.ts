@@ -6,7 +6,6 @@ import { acknowledge, publishNumbered } from "../../support/numbered.ts";
 import type { WireClient } from "../../support/wire.ts";
 
 const SITE = {
-  defaults: 2027,
   provider: "memory",
   broker: "session: {store_after: none}",
   channels: "log: {type: append}",

@@ -8,7 +8,7 @@ import { publishNumbered } from "../../support/numbered.ts";
 const MIB = 1024 * 1024;
 /** Twenty of these fit into 1 MiB. */
 const PICTURE = 50_000;
-const LINE = { defaults: 2027, broker: "session: {store_after: none}" };
+const LINE = { broker: "session: {store_after: none}" };
 
 async function absent(house: House, id: string, filter = id): Promise<void> {
   const { client } = await durable(house, id);

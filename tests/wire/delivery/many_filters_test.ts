@@ -10,7 +10,6 @@ import type { WireClient } from "../../support/wire.ts";
 
 const SITE: HouseOptions = {
   channels: "events: {type: append, upgrade_qos: true}",
-  defaults: 2027,
 };
 
 const topicsOf = (count: number) => Array.from({ length: count }, (_, n) => `events/${n}`);

@@ -84,7 +84,6 @@ export async function checkReturns(
 ): Promise<void> {
   await using server = await InProcessServer.start({
     ...storage,
-    defaults: 2027,
     channels: CHANNELS,
   });
   const returns: [string, ConnectOptions, string[]][] = [
@@ -156,7 +155,6 @@ export async function checkReturns(
 export async function checkInFlight(storage: ServerOptions, restarts: boolean): Promise<void> {
   await using server = await InProcessServer.start({
     ...storage,
-    defaults: 2027,
     channels: CHANNELS,
   });
   using before = await connect(server, "mixed");

@@ -60,7 +60,7 @@ Deno.test("D11.40 a connection that takes a stalled session over is told of the 
 });
 
 Deno.test("D11.40 a failed write or a kill before the CONNACK leaves the gap to the next one", async () => {
-  await using house = await House.open({ channels: CHANNELS, defaults: 2027 });
+  await using house = await House.open({ channels: CHANNELS });
   await subscribeAndLeave(house, "reader", "log/a");
   await passTwo(house);
   house.faults.refuse("sessions.save", "failed", 1);

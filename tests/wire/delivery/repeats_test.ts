@@ -119,7 +119,7 @@ Deno.test("D5.26 a repeat gets the refusal of its original", async () => {
 });
 
 Deno.test("D5.26 a repeat gets no answer if its original gets none", async () => {
-  await using house = await open({ defaults: 2027 });
+  await using house = await open();
   const { client: device } = await durable(house, "device");
   house.faults.refuse("submit", "disk", 1);
   await device.send(join(encodePublish(READING), encodePublish(REPEAT)));

@@ -13,7 +13,7 @@ import {
 } from "../../support/waiting_readers.ts";
 
 const MIB = 1024 * 1024;
-const LINE = { defaults: 2027, broker: "session: {store_after: none}" };
+const LINE = { broker: "session: {store_after: none}" };
 const BOUNDED = {
   snapshots: true,
   providerKeys: "max_bytes: 12MiB",

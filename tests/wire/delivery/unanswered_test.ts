@@ -22,7 +22,6 @@ const READING = { topic: "log/a", payload: "1", qos: 1, packetId: 1 };
 
 function open(options: HouseOptions = {}) {
   return House.open({
-    defaults: 2027,
     channels: "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}",
     ingest: "routes: [{filter: meter/#, table: meter}]",
     ...options,

@@ -42,7 +42,6 @@ export async function inBatches<T>(
  * @param moveReaders prepares the readers for the deletion of the records below an offset, and returns
  *   false if the deletion must not go on
  * @param end the offset of the first record that stays in any case
- * @param stops ascending offsets at which a step ends, so that readers are moved again there
  */
 export async function trimInSteps(
   store: AppendStore,
@@ -50,7 +49,6 @@ export async function trimInSteps(
   maxBytes: number | undefined,
   moveReaders: (below: Offset) => Promise<boolean>,
   end: Offset = store.next(),
-  stops: readonly Offset[] = [],
 ): Promise<Removed> {
   const total = { removed: 0, freed: 0 };
   // A record that cannot be read must not stop retention. `moveReaders` reports such failures.
@@ -58,7 +56,7 @@ export async function trimInSteps(
   if (maxBytes === undefined && await oldest() >= before) return total;
   const step = Math.ceil((store.next() - store.floor()) * PART_A_STEP);
   for (let below = store.floor(); store.floor() >= below && below < end;) {
-    below = Math.min(end, store.floor() + step, stops.find((stop) => stop > store.floor()) ?? end);
+    below = Math.min(end, store.floor() + step);
     if (!await moveReaders(below)) break;
     const { removed, freed } = await store.trim(before, maxBytes, below);
     total.removed += removed;

@@ -1,0 +1,54 @@
+/**
+ * The keys that no longer exist. A value that says what the broker does anyway is accepted, so that
+ * the file still starts, and any other is refused. Nothing else may depend on this table.
+ */
+import type { MapEntry } from "./yaml/document.ts";
+
+interface RetiredKey {
+  /** The path in the schema, with `*` for a name that the user chooses. */
+  readonly path: string;
+  /** In lower case. */
+  readonly accepted: string;
+  /** What the broker does now. */
+  readonly now: string;
+}
+
+export const RETIRED_KEYS: readonly RetiredKey[] = [
+  {
+    path: "defaults",
+    accepted: "2027",
+    now: "every broker has the same defaults",
+  },
+  {
+    path: "broker.session.resume_at_floor",
+    accepted: "true",
+    now: "a session whose unread records were deleted stays, and continues at the oldest record",
+  },
+  {
+    path: "broker.session.replay_added_filters",
+    accepted: "true",
+    now: "a filter that a new reader adds in its first 30 seconds begins where that reader began",
+  },
+  {
+    path: "broker.session.skip_per_filter",
+    accepted: "true",
+    now: "Retain Handling 2 skips only the stored records of its own filter",
+  },
+  {
+    path: "ingest.include_amqp",
+    accepted: "true",
+    now: "tables also store what AMQP clients publish on their topics",
+  },
+];
+
+/** @param section the schema path of the key's section, which is empty at the top level */
+export function retiredKey(section: string, name: string): RetiredKey | undefined {
+  const path = section === "" ? name : `${section}.${name}`;
+  return RETIRED_KEYS.find((each) => each.path === path);
+}
+
+/** Returns the error for a retired key's value, or undefined if the value is accepted. */
+export function retiredFault({ accepted, now }: RetiredKey, { value }: MapEntry) {
+  if (value.form === "scalar" && value.text.toLowerCase() === accepted) return undefined;
+  return `no longer exists: ${now}; remove it`;
+}
