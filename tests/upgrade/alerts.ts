@@ -41,29 +41,32 @@ interface StoredAt {
 
 function start(kind: Kind, peer: ScriptedPeer, values: string[], { folder, server }: StoredAt) {
   peer.open = false;
-  return AlertSite.start({ broker: true, rules: RULES }, {
-    url: server?.url,
-    edit(document, directory) {
-      const topics = [{ direction: "in", filter: "far/#", topic: "far/$#" }];
-      const address = `tcp://127.0.0.1:${peer.port}`;
-      document.bridges = {
-        up: { peer: address, client_id: "up", retry_min: "100ms", retry_max: "200ms", topics },
-      };
-      document.ingest.routes.push(meters(values));
-      if (kind === "snapshots") {
-        // A memory provider has no tables, and so only the broker's own alerts.
-        document.broker.storage.providers.store = { type: "memory", snapshot_dir: directory };
-        delete document.ingest;
-        delete document.alerts.rules;
-      }
-      if (folder === undefined) return;
-      const from = `${import.meta.dirname}/../../fixtures/stored/${folder}/alerts-${kind}`;
-      for (const { name } of Deno.readDirSync(from)) {
-        const bytes = gunzipSync(Deno.readFileSync(`${from}/${name}`));
-        Deno.writeFileSync(`${directory}/${name.replace(/\.gz$/, "")}`, bytes, { mode: 0o600 });
-      }
+  return AlertSite.start(
+    { broker: true, rules: RULES },
+    {
+      url: server?.url,
+      edit(document, directory) {
+        const topics = [{ direction: "in", filter: "far/#", topic: "far/$#" }];
+        const address = `tcp://127.0.0.1:${peer.port}`;
+        document.bridges = {
+          up: { peer: address, client_id: "up", retry_min: "100ms", retry_max: "200ms", topics },
+        };
+        document.ingest.routes.push(meters(values));
+        if (kind === "snapshots") {
+          // A memory provider has no tables, and so only the broker's own alerts.
+          document.broker.storage.providers.store = { type: "memory", snapshot_dir: directory };
+          delete document.ingest;
+          delete document.alerts.rules;
+        }
+        if (folder === undefined) return;
+        const from = `${import.meta.dirname}/../../fixtures/stored/${folder}/alerts-${kind}`;
+        for (const { name } of Deno.readDirSync(from)) {
+          const bytes = gunzipSync(Deno.readFileSync(`${from}/${name}`));
+          Deno.writeFileSync(`${directory}/${name.replace(/\.gz$/, "")}`, bytes, { mode: 0o600 });
+        }
+      },
     },
-  });
+  );
 }
 
 function becomes(site: AlertSite, alert: string, state: string, patienceMs?: number) {

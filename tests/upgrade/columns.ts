@@ -23,10 +23,11 @@ const PAYLOADS = [
 ];
 
 /** The name and the value of each row after the upgrade. */
-export const UPGRADED = [["2024.10", 1.5], ["52.31999969482422", 2], [
-  "89000000001234567891",
-  null,
-]];
+export const UPGRADED = [
+  ["2024.10", 1.5],
+  ["52.31999969482422", 2],
+  ["89000000001234567891", null],
+];
 export const UPGRADED_TIMES = [null, 1_782_900_000_000, 1_782_900_000_000];
 
 /** A view and an index that a user added. They depend on a column that the upgrade changes. */

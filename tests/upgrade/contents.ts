@@ -35,6 +35,7 @@ export const RELEASES = [
   { commit: "1c7a1f63", schema: 22, folder: "schema-22-1c7a1f63" },
   { commit: "b0ecd1d1", schema: 22, folder: "schema-22-b0ecd1d1" },
   { commit: "fd7531d2", schema: 22, folder: "schema-22-fd7531d2" },
+  { commit: "72071b89", schema: 22, folder: "schema-22-72071b89" },
 ] as const;
 
 export interface ContentsOptions {

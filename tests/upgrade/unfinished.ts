@@ -75,24 +75,27 @@ const hasTables = ({ kind }: Storage) => kind !== "snapshots";
 
 /** @param prepare is given the broker's folder before the start */
 function start(storage: Storage, keys: object, prepare?: (directory: string) => void) {
-  return AlertSite.start({ broker: true, ...hasTables(storage) && { rules: RULES } }, {
-    url: storage.server?.url,
-    edit(document, directory) {
-      Object.assign(document, { defaults: 2027, ...keys });
-      document.broker.limits = {
-        max_session_expiry: `${CENTURY}s`,
-        max_message_size: "32KiB",
-        session_queue_bytes: "64KiB",
-        burst_bytes: 0,
-      };
-      if (hasTables(storage)) document.broker.operations.edits_file = `${directory}/edits.yaml`;
-      else {
-        document.broker.storage.providers.store = { type: "memory", snapshot_dir: directory };
-        delete document.ingest;
-      }
-      prepare?.(directory);
+  return AlertSite.start(
+    { broker: true, ...hasTables(storage) && { rules: RULES } },
+    {
+      url: storage.server?.url,
+      edit(document, directory) {
+        Object.assign(document, { defaults: 2027, ...keys });
+        document.broker.limits = {
+          max_session_expiry: `${CENTURY}s`,
+          max_message_size: "32KiB",
+          session_queue_bytes: "64KiB",
+          burst_bytes: 0,
+        };
+        if (hasTables(storage)) document.broker.operations.edits_file = `${directory}/edits.yaml`;
+        else {
+          document.broker.storage.providers.store = { type: "memory", snapshot_dir: directory };
+          delete document.ingest;
+        }
+        prepare?.(directory);
+      },
     },
-  });
+  );
 }
 
 async function ask(site: AlertSite, method: string, path: string, keys?: object) {
