@@ -662,7 +662,6 @@ paths:
                   channel_type: {type: [string, "null"]}
                   tables: {type: array, items: {type: string}, description: "The tables that store the topic, first one that suits it."}
                   kinds: {type: integer, description: "How many messages have brought a new key while the topic was open, up to 64."}
-                  omits_amqp: {type: boolean, description: Present if the topic has had an AMQP sender since the start while ingest.include_amqp is off.}
                   has_history: {type: boolean, description: "False if no table stores the topic, or only tables for another form of message."}
                   publishable: {type: boolean}
                   has_retained: {type: boolean}

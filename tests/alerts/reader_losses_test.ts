@@ -73,36 +73,30 @@ for (const [filter, name, position] of READERS) {
     });
   }
 
-  for (const defaults of [2027, undefined]) {
-    Deno.test(`an absent reader of ${filter} raises it once for each absence, also across restarts, with the defaults of ${defaults ?? "old"}`, async () => {
-      await using site = await Site.open({ defaults });
-      await site.visit("billing", filter);
-      await site.overflow(10);
-      assert.deepEqual(await site.alerts(0), [about(name)]);
-      await site.restart();
-      await site.overflow(10);
-      assert.deepEqual(await site.alerts(50 * MINUTE), []);
-      assert.deepEqual(await site.alerts(10 * MINUTE), ["resolved"]);
-      await site.crash(DAY);
-      await site.overflow(10);
-      assert.deepEqual(await site.alerts(), []);
-      assert.deepEqual(await site.severities(), ["warning"]);
+  Deno.test(`an absent reader of ${filter} raises it once for each absence, also across restarts`, async () => {
+    await using site = await Site.open();
+    await site.visit("billing", filter);
+    await site.overflow(10);
+    assert.deepEqual(await site.alerts(0), [about(name)]);
+    await site.restart();
+    await site.overflow(10);
+    assert.deepEqual(await site.alerts(50 * MINUTE), []);
+    assert.deepEqual(await site.alerts(10 * MINUTE), ["resolved"]);
+    await site.crash(DAY);
+    await site.overflow(10);
+    assert.deepEqual(await site.alerts(), []);
+    assert.deepEqual(await site.severities(), ["warning"]);
 
-      // The return passes the gap that was told, and is no news.
-      const back = await site.connect("billing");
-      if (!defaults && filter !== GROUP) {
-        await back.subscribe({ packetId: 1, subscriptions: [{ filter, qos: 1 }] });
-        await back.expect("suback");
-      }
-      await site.catchUp(back);
-      await site.leave(back);
-      assert.deepEqual(await site.alerts(), []);
-      await site.overflow(10);
-      assert.deepEqual(await site.alerts(0), [about(name)]);
-      using _again = await site.connect("billing");
-      assert.deepEqual(await site.alerts(), ["resolved"]);
-    });
-  }
+    // The return passes the gap that was told, and is no news.
+    const back = await site.connect("billing");
+    await site.catchUp(back);
+    await site.leave(back);
+    assert.deepEqual(await site.alerts(), []);
+    await site.overflow(10);
+    assert.deepEqual(await site.alerts(0), [about(name)]);
+    using _again = await site.connect("billing");
+    assert.deepEqual(await site.alerts(), ["resolved"]);
+  });
 
   Deno.test(`a new reader of ${filter}, and one that seeks, lose old records without an alert`, async () => {
     await using site = await Site.open();

@@ -129,7 +129,7 @@ Deno.test("each command has a help with examples that are valid command lines", 
 
 Deno.test("a check without a file's name warns of the saguin.yaml that it does not read", async () => {
   await using hour = new FirstHour();
-  const command = "env SAGUIN_DEFAULTS=2027 ./saguin --check-config";
+  const command = "env SAGUIN_BROKER__LOG_LEVEL=warn ./saguin --check-config";
   assert.doesNotMatch(await hour.type(command), /saguin.yaml is not read/);
   hour.write("saguin.yaml", "channels: {log: {type: apend}}\n");
   assert.match(

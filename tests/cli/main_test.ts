@@ -43,9 +43,6 @@ const OPEN =
   "warning: broker.mqtt.listen.tcp (:1883) admits anonymous clients from other machines; " +
   "write a password_file, a loopback address, or allow_anonymous: true\n";
 
-const ADVICE = 'Add the line "defaults: 2027" to get the recommended defaults, ' +
-  "which the manual lists in upgrades.md.\n";
-
 const BROKEN = LEAST.replace("id: b", "id: b\n  log_level: loud");
 
 Deno.test("--version prints the one version", async () => {
@@ -129,23 +126,24 @@ Deno.test("--check-config lists the channels and starts nothing", async () => {
   assert.equal(outcome.code, 0);
   assert.equal(
     withoutRetention(outcome.stdout),
-    'c.yaml: ok\nchannel "a" (append)\nchannel "q" (queue)\n' + ADVICE,
+    'c.yaml: ok\nchannel "a" (append)\nchannel "q" (queue)\n',
   );
   assert.equal(outcome.stderr, OPEN);
   assert.equal(outcome.started, undefined);
 });
 
-Deno.test("--check-config mentions the line of defaults only where it is missing, and as no warning", async () => {
-  const check = ["--check-config", "c.yaml"];
-  const strict = await run([...check, "--strict"]);
-  assert.deepEqual([strict.code, strict.stdout, strict.stderr], [0, `c.yaml: ok\n${ADVICE}`, OPEN]);
-  const output = await run([...check, "--output"]);
-  assert.doesNotMatch(output.stdout + output.stderr, /2027/);
-  assert.equal((await run(check, `defaults: 2027\n${LEAST}`)).stdout, "c.yaml: ok\n");
+Deno.test("--check-config says that a retired line or variable can go, and not as a warning", async () => {
+  const check = ["--check-config", "c.yaml", "--strict"];
+  const { code, stdout, stderr } = await run(check, `defaults: 2027\n${LEAST}`);
+  assert.deepEqual(
+    [code, stdout, stderr],
+    [0, "c.yaml: ok\nc.yaml:1: defaults is no longer needed, so the line can go.\n", OPEN],
+  );
   const variable = { overrides: { variables: { SAGUIN_DEFAULTS: "2027" } } };
-  assert.equal((await run(check, LEAST, undefined, variable)).stdout, "c.yaml: ok\n");
-  assert.match((await run(["--check-config"], "", undefined, variable)).stdout, /: ok\n$/);
-  assert.match((await run(["--check-config", "-p", "1884"])).stdout, /^Set SAGUIN_DEFAULTS=2027 /m);
+  assert.equal(
+    (await run(check, LEAST, undefined, variable)).stdout,
+    "c.yaml: ok\nSAGUIN_DEFAULTS: defaults is no longer needed, so the variable can go.\n",
+  );
 });
 
 Deno.test("--check-config lists AMQP listeners and ingest routes", async () => {
@@ -157,7 +155,7 @@ Deno.test("--check-config lists AMQP listeners and ingest routes", async () => {
   assert.equal(
     withoutRetention(outcome.stdout),
     'c.yaml: ok\nAMQP listener "tcp" (127.0.0.1:5672)\n' +
-      'ingest "plant/#": into table readings\ningest "a/+": into table other\n' + ADVICE,
+      'ingest "plant/#": into table readings\ningest "a/+": into table other\n',
   );
 });
 

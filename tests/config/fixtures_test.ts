@@ -106,7 +106,7 @@ Deno.test("the annotated file names every key of the table", () => {
 
 Deno.test("the annotated file writes the default of every key that has one", () => {
   for (const { key, path, text } of annotated()) {
-    const fixed = key.default2027 ?? key.default;
+    const fixed = key.default;
     if (typeof fixed === "string" && isScalarKind(key.kind)) assert.equal(text, fixed, path);
   }
 });

@@ -24,7 +24,6 @@ Deno.test("a route alone gives ingest every default of the table", () => {
   assert.equal(accepted(load(LEAST)).ingest, undefined);
   assert.deepEqual(accepted(load(routes("- plant/#:readings"))).ingest, {
     storage: "disk",
-    includeAmqp: false,
     routes: [{ filter: "plant/#", table: "readings" }],
     tables: [{
       name: "readings",
@@ -37,7 +36,7 @@ Deno.test("a route alone gives ingest every default of the table", () => {
 
 Deno.test("every key of ingest reaches the broker", () => {
   const text = LEAST.replace("default_retention_period: none", "default_retention_period: 7d") +
-    "ingest:\n  storage: disk\n  include_amqp: true\n  routes:\n" +
+    "ingest:\n  storage: disk\n  routes:\n" +
     "    - filter: plant/#\n      table: readings\n      retention_period: 90d\n" +
     "      columns: {value: REAL, unit: TEXT, pos.lat: INTEGER}\n      index: [value, pos.lat]\n" +
     "    - {filter: a/+, table: Kept, retention_period: none}\n" +
@@ -45,7 +44,6 @@ Deno.test("every key of ingest reaches the broker", () => {
   const DAY = 86_400_000;
   assert.deepEqual(accepted(load(text)).ingest, {
     storage: "disk",
-    includeAmqp: true,
     routes: [
       { filter: "plant/#", table: "readings" },
       { filter: "a/+", table: "Kept" },
@@ -207,7 +205,7 @@ Deno.test("every fault of ingest is found at once", () => {
   assert.deepEqual(found.map((finding) => finding.split(" ", 2).join(" ")), [
     "11:12 ingest.storage",
     "12:3 ingest.speed",
-    "13:17 ingest.include_amqp",
+    "13:3 ingest.include_amqp",
     "15:7 ingest.routes[1].filter",
     "15:7 ingest.routes[1].table",
     "16:7 ingest.routes[2].table",

@@ -93,9 +93,6 @@ Deno.test("the least configuration has every default of the table", () => {
       ackCommitIntervalMs: 200,
       willGraceMs: undefined,
       storeAfterMs: undefined,
-      replayAddedFilters: undefined,
-      skipPerFilter: undefined,
-      resumeAtFloor: undefined,
     },
     amqp: undefined,
     bridges: [],
@@ -199,9 +196,6 @@ Deno.test("stores take their own provider and their own figures", () => {
     ackCommitIntervalMs: 10,
     willGraceMs: undefined,
     storeAfterMs: undefined,
-    replayAddedFilters: undefined,
-    skipPerFilter: undefined,
-    resumeAtFloor: undefined,
   });
   assert.equal(configuration.logLevel, "debug");
   assert.equal(configuration.pidFile, "/run/saguin.pid");

@@ -30,6 +30,13 @@ export function accepted(loading: Loading): Configuration {
   return loading.configuration;
 }
 
+/** Loads a text that must be valid. */
+export function loaded(text: string, variables: Record<string, string> = {}) {
+  const loading = load(text, {}, { overrides: { variables } });
+  if ("findings" in loading) assert.fail(`${loading.findings}\n${text}`);
+  return loading;
+}
+
 /** The bullets of the report without their dashes; the report is of `FILE` alone. */
 export function findings(loading: Loading): string[] {
   const report = "findings" in loading ? loading.findings : loading.harmless;

@@ -105,42 +105,34 @@ Deno.test("N9, T4 what one of the tables refuses, none of them keeps", async () 
   assert.equal((await worker.get("work")).key, "plant.readings.a");
 });
 
-for (const included of [false, true]) {
-  Deno.test(`what crosses over from AMQP is a row with include_amqp only: ${included}`, async () => {
-    await using house = await AmqpHouse.open({
-      ...CONFIG,
-      ingest: `include_amqp: ${included}\n${CONFIG.ingest}`,
-    });
-    using client = await bound(house);
-    await client.call(amqp.confirmSelect(1), "select-ok");
-    await client.send(
-      amqp.publish(1, "amq.topic", "plant.readings.a", '{"v":1}', PERSISTENT),
-      amqp.publish(1, "amq.topic", "plant.else", "transient"),
-      // What does not cross is no row in any case: other exchanges, jobs.
-      amqp.publish(1, "", "work", "direct", PERSISTENT),
-      amqp.publish(1, "", "jobs", "a job", PERSISTENT),
-      amqp.publish(1, "amq.topic", "plant.jobs", "another", PERSISTENT),
-    );
-    for (;;) {
-      const received = await client.next();
-      if (received.name === "ack" && received.delivery === 5) break;
-    }
-    assert.deepEqual(
-      house.rows("SELECT _topic, doc FROM readings ORDER BY _id"),
-      !included ? [] : [
-        { _topic: "plant/readings/a", doc: '{"v":1}' },
-        { _topic: "plant/else", doc: '{"payload":"transient"}' },
-      ],
-    );
-    assert.equal(house.rows("SELECT 1 FROM records WHERE channel = 'readings'").length, 1);
-  });
-}
+Deno.test("what crosses over from AMQP is a row", async () => {
+  await using house = await AmqpHouse.open(CONFIG);
+  using client = await bound(house);
+  await client.call(amqp.confirmSelect(1), "select-ok");
+  await client.send(
+    amqp.publish(1, "amq.topic", "plant.readings.a", '{"v":1}', PERSISTENT),
+    amqp.publish(1, "amq.topic", "plant.else", "transient"),
+    // What does not cross is no row in any case: other exchanges, jobs.
+    amqp.publish(1, "", "work", "direct", PERSISTENT),
+    amqp.publish(1, "", "jobs", "a job", PERSISTENT),
+    amqp.publish(1, "amq.topic", "plant.jobs", "another", PERSISTENT),
+  );
+  for (;;) {
+    const received = await client.next();
+    if (received.name === "ack" && received.delivery === 5) break;
+  }
+  assert.deepEqual(
+    house.rows("SELECT _topic, doc FROM readings ORDER BY _id"),
+    [
+      { _topic: "plant/readings/a", doc: '{"v":1}' },
+      { _topic: "plant/else", doc: '{"payload":"transient"}' },
+    ],
+  );
+  assert.equal(house.rows("SELECT 1 FROM records WHERE channel = 'readings'").length, 1);
+});
 
 Deno.test("N9 an AMQP publish with its channel record and its rows is one transaction", async () => {
-  await using house = await AmqpHouse.open({
-    ...CONFIG,
-    ingest: `${CONFIG.ingest}`,
-  });
+  await using house = await AmqpHouse.open(CONFIG);
   using client = await bound(house);
   await client.call(amqp.confirmSelect(1), "select-ok");
   const commits = await transactions(house, async () => {

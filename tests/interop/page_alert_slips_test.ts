@@ -59,13 +59,12 @@ Deno.test("the alert form catches the slips of a hasty user", async (t) => {
     assert.match(await pick("true"), /would fire if the last message came again/);
   });
 
-  await t.step("an AMQP sender that tables leave out is promised no row and no alert", async () => {
+  await t.step("an AMQP sender is promised rows and alerts like any other", async () => {
     using client = await AmqpClient.connected(port, { user: device.userName, ...device });
     await client.call(amqp.confirmSelect(1), "select-ok");
     await client.call(amqp.publish(1, "amq.topic", "mill.m1", '{"jam":false}'), "ack");
     await openForm("mill/m1");
-    assert.match(await pick("true"), /never for this topic's AMQP sender.*ingest\.include_amqp/);
-    assert.match(await browser.text("#omits-amqp"), /ingest\.include_amqp/);
-    assert.doesNotMatch(await browser.text("body"), /the next message/);
+    assert.match(await pick("true"), /would not fire/);
+    assert.match(await browser.text("body"), /the next message/);
   });
 });

@@ -1,8 +1,6 @@
-/** However a new site is begun, it runs with the defaults of 2027. */
+/** However a new site is begun, it runs with the safe defaults. */
 import assert from "node:assert/strict";
 import { parse, parseAllDocuments, stringify } from "yaml";
-import { asJson } from "../../src/config/values/kinds.ts";
-import { KEYS_OF_2027, LINE, loaded } from "../config/year.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { furnished } from "./configuration.ts";
 import { leadOf } from "./merging.ts";
@@ -13,8 +11,15 @@ const read = (path: string) => Deno.readTextFileSync(ROOT + path);
 const IMAGE = read("packaging/oci/saguin.yaml");
 const ADMIN = { userName: "admin", password: "change-me" };
 
-/** Gives every site the block `ingest`, so that all have the same keys. */
-const TABLE = { SAGUIN_INGEST: "garden/#:garden" };
+const SAFE = {
+  "broker.mqtt.control_characters": "refuse",
+  "broker.mqtt.single_identifier_for": ["nodered*", "node-red*"],
+  "broker.mqtt.announce_stop": false,
+  "broker.mqtt.wait_for_storage": true,
+  "broker.limits.borrow_queue_room": true,
+  "broker.session.store_after": "50ms",
+  "broker.storage.delay_deletions": true,
+};
 
 /** Does what `make run` does before it starts the broker, and returns the file. */
 async function madeForRun(site: FirstHour): Promise<string> {
@@ -23,50 +28,42 @@ async function madeForRun(site: FirstHour): Promise<string> {
   return await site.type("cat run/saguin.yaml");
 }
 
-/** Each returns the site's file, and its `SAGUIN_DEFAULTS` if it has that variable. */
+/** Each returns the site's file. */
 const WAYS: Record<string, (site: FirstHour) => unknown> = {
   // The Debian file is also the archive's sample.
   ...Object.fromEntries(
     Object.entries(STARTING_FILES).map((
       [name, file],
-    ) => [name, async ({ directory }) => [await file(directory)]]),
+    ) => [name, async ({ directory }) => await file(directory)]),
   ),
-  "make run": async (site) => [await madeForRun(site)],
+  "make run": madeForRun,
   "the README": async (site) => {
     const [first] = example("README.md", "Publish, kill, replay", "console").split("\n");
     await site.type(first.slice("$ ".length));
-    return [await site.type("cat saguin.yaml")];
+    return await site.type("cat saguin.yaml");
   },
-  "docker run": () => {
-    const command = example("rfcs/manual/install.md", "Docker, Compose and Kubernetes", "sh");
-    return [IMAGE, /-e SAGUIN_DEFAULTS=(\S+)/.exec(command)?.[1]];
-  },
-  "Compose": () => {
-    const { services } = parse(read("fixtures/containers/compose.yaml"));
-    return [IMAGE, services.saguin.environment.SAGUIN_DEFAULTS];
-  },
+  "the container": () => IMAGE,
+  "an empty file": () => "{}",
   "Kubernetes": () => {
     const [files] = parseAllDocuments(read("fixtures/containers/kubernetes.yaml"));
-    return [files.toJS().data["saguin.yaml"]];
+    return files.toJS().data["saguin.yaml"];
   },
   ...Object.fromEntries(
     pages().flatMap((page) => examples(page))
       .filter((it) => it.language === "yaml" && /^broker:/m.test(it.text))
       .filter((it) => leadOf(it).includes("a file of its own"))
-      .map(({ page, line, text }) => [`${page}:${line}`, () => [text]]),
+      .map(({ page, line, text }) => [`${page}:${line}`, () => text]),
   ),
 };
 
 /** Starts the file on free ports of this machine, and asks the broker for its settings. */
-async function valuesInForce(site: FirstHour, file: string, year = "") {
+async function valuesInForce(site: FirstHour, file: string) {
   const whole = parse(file);
   // Bridges and storage may name other machines, and channels may name that storage.
   const broker = { ...whole.broker, storage: undefined };
   const alone = stringify({ ...whole, broker, bridges: undefined, channels: undefined });
   site.write("saguin.yaml", furnished(alone, site.directory));
   await site.start("-c saguin.yaml", {
-    ...TABLE,
-    SAGUIN_DEFAULTS: year,
     SAGUIN_BROKER__MQTT__LISTEN: "{}",
     SAGUIN_BROKER__OPERATIONS: "{}",
     SAGUIN_USER: ADMIN.userName,
@@ -75,38 +72,26 @@ async function valuesInForce(site: FirstHour, file: string, year = "") {
   const answer = await site.ask(ADMIN, "/v1/operations/config");
   assert.match(answer, /^200 /);
   const inForce = JSON.parse(answer.slice("200 ".length));
-  return KEYS_OF_2027.map((
-    { path },
-  ) => [path, path.split(".").reduce((block, key) => block[key], inForce)]);
+  const valueOf = (path: string) => path.split(".").reduce((block, key) => block[key], inForce);
+  return Object.fromEntries(Object.keys(SAFE).map((path) => [path, valueOf(path)]));
 }
 
-Deno.test("each way to begin a site gives the same values for the keys of the line", async (t) => {
-  const { settings } = loaded(LINE, TABLE);
-  const expected = KEYS_OF_2027.map(({ path }) => [path, asJson(settings.at(path)!)]);
+Deno.test("each way to begin a site gives the same safe values, without a retired line", async (t) => {
   for (const [name, begin] of Object.entries(WAYS)) {
     await t.step(name, async () => {
       await using site = new FirstHour();
-      const wanted = new Map(expected);
+      const file = await begin(site);
+      assert.doesNotMatch(file, /^defaults:/m);
       // The conversion writes `session_queue_bytes`, which takes the place of borrowing.
-      if (name === "--from-mosquitto") wanted.set("broker.limits.borrow_queue_room", false);
-      assert.deepEqual(await valuesInForce(site, ...await begin(site)), [...wanted]);
+      const own = name === "--from-mosquitto" ? { "broker.limits.borrow_queue_room": false } : {};
+      assert.deepEqual(await valuesInForce(site, file), { ...SAFE, ...own });
     });
   }
 });
 
-Deno.test("each example file has the line, but the image's has not, since old containers get it too", () => {
-  for (const { name } of Deno.readDirSync(`${ROOT}fixtures`)) {
-    if (/^[\w-]+\.yaml$/.test(name)) {
-      assert.equal(parse(read(`fixtures/${name}`)).defaults, 2027, name);
-    }
-  }
-  assert.equal(parse(IMAGE).defaults, undefined);
-  assert.doesNotMatch(read("packaging/oci/Containerfile"), /^[^#\n]*SAGUIN_DEFAULTS/m);
-});
-
 Deno.test("make run keeps an edited file when the fixture is newer, and when the clone has moved", async () => {
   await using site = new FirstHour();
-  const edited = (await madeForRun(site)).replace(/^defaults.*/m, "").replace(
+  const edited = (await madeForRun(site)).replace(
     "  mqtt:\n",
     "$&    password_file: users\n",
   );

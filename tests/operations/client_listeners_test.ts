@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { clientListeners } from "../../src/operations/v1/client_listeners.ts";
-import { loaded } from "../config/year.ts";
+import { loaded } from "../config/support.ts";
 
 Deno.test("the page learns each listener's address, and what a client needs there", () => {
-  const { configuration } = loaded(`defaults: 2027
+  const { configuration } = loaded(`
 broker:
   mqtt:
     listen:

@@ -28,9 +28,13 @@ const LOST = [
 
 const firstClauses = (warnings: string[]) => warnings.map((each) => each.split(",")[0]).sort();
 
-for (const [provider, defaults] of [["sqlite", 2027], ["memory", undefined]] as const) {
+for (const [provider, delayDeletions] of [["sqlite", undefined], ["memory", false]] as const) {
   Deno.test(`the check and a reload name each channel that loses messages (${provider})`, async () => {
-    await using server = new InProcessServer({ provider, defaults, ...limits("30d", "2MiB") });
+    await using server = new InProcessServer({
+      provider,
+      delayDeletions,
+      ...limits("30d", "2MiB"),
+    });
     server.configure({ snapshotDir: server.place.directory });
     // The check reads the real clock.
     server.time.begin(Date.now() - 10 * DAY - START);
@@ -58,7 +62,7 @@ for (const [provider, defaults] of [["sqlite", 2027], ["memory", undefined]] as 
       for (const line of said.filter((each) => /to keep them/.test(each))) {
         assert.equal(
           /waits for up to a day/.test(line),
-          defaults === 2027 && !/jobs/.test(line),
+          delayDeletions !== false && !/jobs/.test(line),
           line,
         );
       }

@@ -46,6 +46,8 @@ export interface BrokerOptions {
   readonly listen?: string;
   /** Further keys below `broker.mqtt:`, not indented. */
   readonly mqtt?: string;
+  /** The value of `broker.storage.delay_deletions`. */
+  readonly delayDeletions?: boolean;
   /** Further keys of the default provider, one `key: value` a line. */
   readonly providerKeys?: string;
   /** Further entries below `broker.storage.providers:`, not indented. */
@@ -77,6 +79,7 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
     "    default: store",
     "    default_retention_period: none",
     "    default_retention_bytes: none",
+    ...config.delayDeletions === undefined ? [] : [`    delay_deletions: ${config.delayDeletions}`],
     "    providers:",
     "      store:",
     `        type: ${provider}`,

@@ -61,7 +61,6 @@ export async function startSaguin(directory: string, card: WornCard): Promise<Br
     [/# (replay: \{type: append, filter: events\/#)/, "$1"],
   ] as const;
   let text = Deno.readTextFileSync(`${place.directory}/saguin.yaml`);
-  assert.match(text, /^defaults: 2027\b/m);
   for (const [pattern, replacement] of edits) {
     assert.match(text, pattern);
     text = text.replace(pattern, replacement);

@@ -73,34 +73,36 @@ const topicsAt = (phone: Receiver) => phone.accepted.map(({ topic }) => topic).s
 Deno.test("while PostgreSQL hangs, every permitted way in is judged and told", async () => {
   using phone = new Receiver();
   const [http, amqpPort] = [freePort(), freePort()];
-  await using site = await AlertSite.start({ rules: HOT.rules }, {
-    url: server.url,
-    providerKeys: `schema: ${server.schema()}\nlease: 2s`,
-    edit(document, directory) {
-      const at = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
-      const roles = {
-        sensor: [
-          { topic: "+/+", allow: ["write"] },
-          { channel: "log", allow: ["write"] },
-          { broker: "amqp", allow: ["connect"] },
-        ],
-      };
-      const acl = { roles, users: { pump: ["sensor"] }, anonymous: ["sensor"] };
-      Deno.writeTextFileSync(`${directory}/acl.yaml`, JSON.stringify(acl));
-      Deno.writeTextFileSync(`${directory}/users`, `pump:${cheapHash("guest")}\n`, {
-        mode: 0o600,
-      });
-      Object.assign(document.broker, { http: at(http), amqp: at(amqpPort) });
-      Object.assign(document.broker.mqtt, {
-        acl_file: `${directory}/acl.yaml`,
-        password_file: `${directory}/users`,
-        allow_anonymous: true,
-      });
-      document.ingest.include_amqp = true;
-      document.channels = { log: { type: "append", filter: "zigbee/channel" } };
-      document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) };
+  await using site = await AlertSite.start(
+    { rules: HOT.rules },
+    {
+      url: server.url,
+      providerKeys: `schema: ${server.schema()}\nlease: 2s`,
+      edit(document, directory) {
+        const at = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
+        const roles = {
+          sensor: [
+            { topic: "+/+", allow: ["write"] },
+            { channel: "log", allow: ["write"] },
+            { broker: "amqp", allow: ["connect"] },
+          ],
+        };
+        const acl = { roles, users: { pump: ["sensor"] }, anonymous: ["sensor"] };
+        Deno.writeTextFileSync(`${directory}/acl.yaml`, JSON.stringify(acl));
+        Deno.writeTextFileSync(`${directory}/users`, `pump:${cheapHash("guest")}\n`, {
+          mode: 0o600,
+        });
+        Object.assign(document.broker, { http: at(http), amqp: at(amqpPort) });
+        Object.assign(document.broker.mqtt, {
+          acl_file: `${directory}/acl.yaml`,
+          password_file: `${directory}/users`,
+          allow_anonymous: true,
+        });
+        document.channels = { log: { type: "append", filter: "zigbee/channel" } };
+        document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) };
+      },
     },
-  });
+  );
   const payload = '{"t": 1}';
   using sensor = await WireClient.connected(site.broker.port, { clientId: "sensor" });
   const will = { topic: "zigbee/will", payload, qos: 1 };
@@ -143,12 +145,15 @@ Deno.test("a broker that is replaced sends only the alert about its storage, and
 
 Deno.test("a member of a pair keeps other alerts back until it has its lease again", async () => {
   using phone = new Receiver();
-  await using site = await AlertSite.start({ rules: HOT.rules }, {
-    url: server.url,
-    providerKeys: `schema: ${server.schema()}\nlease: 2s`,
-    standby: true,
-    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
-  });
+  await using site = await AlertSite.start(
+    { rules: HOT.rules },
+    {
+      url: server.url,
+      providerKeys: `schema: ${server.schema()}\nlease: 2s`,
+      standby: true,
+      edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+    },
+  );
   await site.broker.line(/the broker is running/);
   using sensor = await WireClient.connected(site.broker.port);
   await server.pause(async () => {

@@ -190,7 +190,7 @@ Deno.test("after a reload, the operator decides what becomes of claimed messages
   assert.equal(await server.act("delete-now", { subject: "retained:log" }), 200);
   assert.equal(stored(), "jobs/a,state/a");
 
-  await server.reload({ defaults: undefined });
+  await server.reload({ delayDeletions: false });
   await until("the deletion", () => stored() === "");
   assert.deepEqual(await server.problems("delayed_deletion"), []);
   assert.equal(stored("state"), "state/a");

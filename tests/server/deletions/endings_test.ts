@@ -37,11 +37,11 @@ Deno.test("the end of the alert says if the data is deleted, and why", async () 
       [deleteNow, /is deleting the records .* an operator/],
       [() => site.reload(keeping("30d")), /no longer reports: A changed configuration will/],
       [() => site.publish(["log/a", "x".repeat(900_000)]), /is deleting .* nearly full/],
-      [() => site.reload({ defaults: undefined }), /delay_deletions is off/],
-      [() => site.restartWith({ defaults: undefined }), /delay_deletions is off/],
+      [() => site.reload({ delayDeletions: false }), /delay_deletions is off/],
+      [() => site.restartWith({ delayDeletions: false }), /delay_deletions is off/],
     ]
   ) {
-    await site.reload({ defaults: 2027, ...keeping("30d") });
+    await site.reload({ delayDeletions: undefined, ...keeping("30d") });
     await site.publish(["log/a", "1"]);
     await site.reload(keeping("30m"));
     await site.time.pass(5 * SECOND);
@@ -134,15 +134,15 @@ for (const hasRun of [false, true]) {
   });
 }
 
-for (const defaults of [2027, undefined]) {
-  Deno.test(`a first limit on data that the broker has stored is a change (defaults: ${defaults})`, async () => {
+for (const delayDeletions of [undefined, false]) {
+  Deno.test(`a first limit on data that the broker has stored is a change (delay_deletions: ${delayDeletions})`, async () => {
     await using site = new RetentionSite();
-    site.configure({ ...site.keeping("none"), defaults });
+    site.configure({ ...site.keeping("none"), delayDeletions });
     await site.start();
     await site.fill();
     await site.run(10 * DAY);
     await site.publish(["row/a", { v: 2 }]);
-    await site.restartWith({ ...site.keeping("1d"), defaults: 2027 });
+    await site.restartWith({ ...site.keeping("1d"), delayDeletions: undefined });
     const { problems } = await site.answer("overview/status");
     const lines = problems.filter(({ kind }) => kind === "delayed_deletion");
     assert.equal(lines.length, site.subjects.length);

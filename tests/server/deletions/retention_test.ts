@@ -56,14 +56,14 @@ Deno.test("the wait is an alert, and Delete now ends it for one subject and for 
 Deno.test("switching the key off deletes at once, and switching it on again finds no change", async () => {
   await using site = await RetentionSite.withHistory();
   await site.reload(site.keeping("30m"));
-  await site.reload({ defaults: undefined, ...site.keeping("30d") });
-  await site.reload({ defaults: 2027, ...site.keeping("30m") });
+  await site.reload({ delayDeletions: false, ...site.keeping("30d") });
+  await site.reload({ delayDeletions: undefined, ...site.keeping("30m") });
   await site.assertWaits(24);
-  await site.reload({ defaults: undefined });
+  await site.reload({ delayDeletions: false });
   await site.comesToHold([]);
   await site.restartWith(site.keeping("20m"));
   await site.fill();
-  await site.restartWith({ defaults: 2027 });
+  await site.restartWith({ delayDeletions: undefined });
   assert.deepEqual(site.waiting, []);
 });
 
@@ -91,16 +91,18 @@ Deno.test("the earlier limits go on deleting during the wait", async () => {
 });
 
 Deno.test("what returns to the file is judged by its stored limits, and waits if it has none", async () => {
-  for (const defaults of [2027, undefined]) {
+  for (const delayDeletions of [undefined, false]) {
     for (const how of ["reload", "restartWith"]) {
-      await using site = await RetentionSite.withHistory({ defaults });
-      const away = { defaults: 2027, channels: undefined, ingest: undefined };
+      await using site = await RetentionSite.withHistory({ delayDeletions });
+      const away = { delayDeletions: undefined, channels: undefined, ingest: undefined };
       await site.restartWith(away);
       await site[how](site.keeping("30m"));
       await site.assertWaits(24);
       await site.restartWith(away, 21 * DAY);
       await site[how](site.keeping("30d"));
-      const kept = defaults ? [] : site.subjects.filter((each) => each !== "retained");
+      const kept = delayDeletions !== false
+        ? []
+        : site.subjects.filter((each) => each !== "retained");
       assert.deepEqual(site.waiting, kept);
       await site.comesToHold(kept);
     }
@@ -153,13 +155,13 @@ Deno.test("garbled limits delete nothing, and a salvage that loses them raises n
 
 Deno.test("an old Sparkplug certificate is no sign of a shorter retention", async () => {
   await using site = new RetentionSite({
-    defaults: undefined,
+    delayDeletions: false,
     mqtt: "sparkplug: {certificates: true}",
   });
   await site.start();
   await site.publish(["spBv1.0/g/NBIRTH/n", new Uint8Array([0x18, 0])]);
   await until("the certificate", () => site.broker.retained.size() > 0);
   await site.run(40 * DAY);
-  await site.restartWith({ defaults: 2027 });
+  await site.restartWith({ delayDeletions: undefined });
   assert.deepEqual(site.waiting, []);
 });

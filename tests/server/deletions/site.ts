@@ -12,7 +12,7 @@ export class RetentionSite extends InProcessServer {
   readonly subjects: string[];
 
   constructor(options = {}, readonly hasTables = options.provider !== "memory") {
-    super({ defaults: 2027, alerts: "broker: true" });
+    super({ alerts: "broker: true" });
     this.subjects = hasTables ? [...OF_CORE, ...OF_TABLES] : OF_CORE;
     const snapshotDir = `${this.place.directory}/snapshots`;
     Deno.mkdirSync(snapshotDir);
@@ -125,10 +125,16 @@ export async function assertWaitsForADay(options) {
   assert.deepEqual(site.log.lines.filter(({ msg }) => /which deletions wait/.test(msg)), []);
 }
 
-/** A site without the line stores no limits, as 0.7.0 does not. */
+/** A site without `delay_deletions` stores no limits. */
 export async function assertJudgesByAges(options, isMistyped: boolean) {
-  await using site = await RetentionSite.withHistory({ ...options, defaults: undefined }, 29 * DAY);
-  await site.restartWith({ defaults: 2027, ...isMistyped && site.keeping("30m") }, 7 * DAY);
+  await using site = await RetentionSite.withHistory(
+    { ...options, delayDeletions: false },
+    29 * DAY,
+  );
+  await site.restartWith(
+    { delayDeletions: undefined, ...isMistyped && site.keeping("30m") },
+    7 * DAY,
+  );
   if (isMistyped) return await site.assertWaits(24);
   assert.deepEqual(site.waiting, []);
   await site.comesToHold([]);

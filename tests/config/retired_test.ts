@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { changedKeys } from "../../src/config/changes.ts";
+import { ignoredVariableWarnings } from "../../src/config/defaults/ignored_variables.ts";
+import { writeOut } from "../../src/config/output.ts";
+import { RETIRED_KEYS } from "../../src/config/retired.ts";
+import { SCHEMA } from "../../src/config/table/schema.ts";
+import { findings, load, loaded } from "./support.ts";
+
+const TABLE = { SAGUIN_INGEST: "a/#:a" };
+
+/** Each key with its accepted value and a refused one. */
+const KEYS = [
+  ["defaults", "2027", "2028"],
+  ["broker.session.resume_at_floor", "true", "false"],
+  ["broker.session.replay_added_filters", "True", "false"],
+  ["broker.session.skip_per_filter", "true", "false"],
+  ["ingest.include_amqp", "true", "false"],
+];
+
+function fileWith(path: string, value: string): string {
+  return path.split(".").reduceRight((inner, key) => `{${key}: ${inner}}`, value);
+}
+
+for (const [path, accepted, refused] of KEYS) {
+  const variable = `SAGUIN_${path.replaceAll(".", "__").toUpperCase()}`;
+
+  Deno.test(`${path}: ${accepted} changes nothing, in the file or as a variable`, () => {
+    const plain = loaded("", TABLE);
+    const variables = { ...TABLE, [variable]: accepted };
+    for (const each of [loaded(fileWith(path, accepted), TABLE), loaded("", variables)]) {
+      assert.deepEqual(each.settings.retired.map(({ path }) => path), [path]);
+      assert.deepEqual(changedKeys(plain.settings, each.settings), []);
+      assert.deepEqual(each.configuration, plain.configuration);
+      assert.equal(writeOut(each.settings), writeOut(plain.settings));
+    }
+    assert.deepEqual(ignoredVariableWarnings(variables, []), []);
+  });
+
+  Deno.test(`any other value of ${path} is refused with what happens now`, () => {
+    const { now } = RETIRED_KEYS.find((each) => each.path === path)!;
+    const says = `${path} no longer exists: ${now}; remove it`;
+    for (const value of [refused, "[true]", "{a: b}", "null"]) {
+      const found = findings(load(fileWith(path, value), {}, { overrides: { variables: TABLE } }));
+      assert.deepEqual(found.map((each) => each.replace(/^\S+ /, "")), [says]);
+    }
+    const overrides = { variables: { ...TABLE, [variable]: refused } };
+    assert.ok(load("", {}, { overrides }).findings.endsWith(`${variable}:\n  - ${says}\n`));
+  });
+}
+
+Deno.test("no retired key is in the table of keys", () => {
+  const paths = new Set(SCHEMA.map(({ path }) => path));
+  assert.deepEqual(RETIRED_KEYS.filter(({ path }) => paths.has(path)), []);
+});
