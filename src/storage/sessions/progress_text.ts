@@ -1,9 +1,9 @@
 /**
- * The stored form of a position's `filterProgress`, which is `<stamp> <checksum> <JSON>`.
+ * The stored form of a position's `filterProgress`, which is `<checksum> <JSON>`. The JSON names the offset
+ * and the ranges that it was saved with, and is stale beside any others.
  *
- * Releases up to 0.7.0 change a position and leave this text in place. So it names the time, the offset
- * and the ranges that it was saved with, and is stale beside any others. The stamp has check digits of
- * its own, so that SQL can correct it after a step of the clock.
+ * Before SQLite's schema 23 and PostgreSQL's version 3, the text began with a stamp of `lastSeen`, and was
+ * also stale beside any other time. Checks and migrations read such data as it is.
  */
 import type { Position } from "../contract.ts";
 import { textChecksum } from "../hashes/fnv.ts";
@@ -16,8 +16,8 @@ export const EMPTY_PROGRESS = "";
 /** A copy has this for a garbled value, whose type or bytes a database might refuse. */
 export const GARBLED_PROGRESS = "garbled";
 
-const STAMP_MODULUS = 97n;
-const HEAD = /^((-?\d{1,20}):\S+) (\w+) /;
+export const STAMP_MODULUS = 97n;
+const HEAD = /^(?:((-?\d{1,20}):\S+) )?(\w+) /;
 
 /** Offsets are differences from the position, or in a list from the entry before. */
 type PackedProgress = [
@@ -33,7 +33,7 @@ type PackedProgress = [
 
 export function progressText(position: Position): string | null {
   const json = progressJson(position);
-  return json === undefined ? null : `${stampOf(position.lastSeen)} ${checksumOf(json)} ${json}`;
+  return json === undefined ? null : `${checksumOf(json)} ${json}`;
 }
 
 /** A snapshot stores only this part, since its file has a checksum and is always written whole. */
@@ -52,7 +52,8 @@ export function parseProgress(json: string): FilterProgress {
 export function withProgress(position: Position, text: unknown): Position {
   if (text === null || text === undefined) return position;
   const parts = soundParts(text);
-  if (parts?.stamp !== stampOf(position.lastSeen)) return { ...position, filterProgress: {} };
+  const hasOtherTime = parts?.stamp !== undefined && parts.stamp !== stampOf(position.lastSeen);
+  if (parts === undefined || hasOtherTime) return { ...position, filterProgress: {} };
   const packed: PackedProgress = JSON.parse(parts.json);
   const isCurrent = packed[0] === position.offset && packed[1] === rangesChecksum(position);
   return { ...position, filterProgress: isCurrent ? unpack(packed) : {} };
@@ -60,17 +61,6 @@ export function withProgress(position: Position, text: unknown): Position {
 
 export function isGarbledProgress(text: unknown): boolean {
   return text !== null && text !== EMPTY_PROGRESS && soundParts(text) === undefined;
-}
-
-/** Returns SQL for `text` with its stamp moved from one time to another. A stale text stays stale. */
-export function restampedProgressSql(text: string, from: string, to: string): string {
-  const length = `length(${stampSql(from)})`;
-  return `CASE WHEN substr(${text}, 1, ${length}) = ${stampSql(from)}
-    THEN ${stampSql(to)} || substr(${text}, ${length} + 1) ELSE ${text} END`;
-}
-
-function stampSql(time: string): string {
-  return `((${time}) || ':' || ((${time}) % ${STAMP_MODULUS}))`;
 }
 
 function stampOf(time: bigint): string {
@@ -86,13 +76,13 @@ function rangesChecksum({ acknowledgedRanges }: Position): number {
   return text === null ? 0 : textChecksum(text);
 }
 
-function soundParts(text: unknown): { stamp: string; json: string } | undefined {
+function soundParts(text: unknown): { stamp: string | undefined; json: string } | undefined {
   const found = typeof text === "string" ? HEAD.exec(text) : null;
   if (found === null) return undefined;
   const [head, stamp, time, checksum] = found;
   const json = found.input.slice(head.length);
-  const isSound = stamp === stampOf(BigInt(time)) && checksum === checksumOf(json);
-  return isSound ? { stamp, json } : undefined;
+  const hasGarbledStamp = stamp !== undefined && stamp !== stampOf(BigInt(time));
+  return checksum === checksumOf(json) && !hasGarbledStamp ? { stamp, json } : undefined;
 }
 
 function pack(position: Position, progress: FilterProgress): PackedProgress {

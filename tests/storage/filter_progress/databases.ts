@@ -1,5 +1,6 @@
 /** What both databases do with the progress of filters. `open` also gives `sql`, `findings` and `warnings`. */
 import assert from "node:assert/strict";
+import { UNSTAMP_PROGRESS } from "../../../src/storage/database/columns/progress_column.ts";
 import { fill, PROGRESS } from "../conformance/positions.ts";
 
 const DAY = 86_400_000_000_000n;
@@ -22,29 +23,23 @@ export async function filled(opening, position = WHOLE) {
 }
 
 export function progressScript(name: string, open): void {
-  Deno.test(`${name}: a database that never stored progress lacks the column`, async () => {
-    await using opened = await filled(open(), PLAIN);
-    await opened.provider.restamp(STEP);
-    await opened.restart();
-    assert.deepEqual(await opened.findings(), []);
-    await assert.rejects(
-      async () => await opened.sql("SELECT filter_progress FROM positions"),
-      /column/,
-    );
-  });
-
-  Deno.test(`${name}: progress is not believed after an older release has saved the position`, async () => {
+  Deno.test(`${name}: progress with a stamp is believed only while it is current, also after its upgrade`, async () => {
     await using opened = await filled(open());
-    for (const change of ['"offset" = 1', "beyond = '1 1'", "last_seen = last_seen + 1000000"]) {
+    const stamp = `${PLAIN.lastSeen}:${PLAIN.lastSeen % 97n} `;
+    const changes = ["expiry = 61", '"offset" = 1', "beyond = '1 1'", "last_seen = last_seen + 97"];
+    for (const change of changes) {
+      const expected = change === changes[0] ? PROGRESS : {};
       await save(opened, WHOLE);
-      await opened.sql(`UPDATE positions SET ${change}`);
-      assert.deepEqual((await read(opened)).filterProgress, {}, change);
+      await opened.sql(
+        `UPDATE positions SET filter_progress = '${stamp}' || filter_progress, ${change}`,
+      );
+      assert.deepEqual((await read(opened)).filterProgress, expected, change);
+      assert.deepEqual(await opened.findings(), []);
+      for (let times = 0; times < 2; times++) await opened.sql(UNSTAMP_PROGRESS);
       await opened.provider.restamp(STEP);
-      assert.deepEqual((await read(opened)).filterProgress, {}, change);
+      assert.deepEqual((await read(opened)).filterProgress, expected, change);
       assert.deepEqual(await opened.findings(), []);
     }
-    await opened.restart();
-    assert.equal(opened.provider.garbled.warning.finds, 0);
   });
 
   Deno.test(`${name}: progress outlasts a step of the clock`, async () => {

@@ -1,5 +1,4 @@
 import type { ClockStep } from "../../../platform/time/stepping_clock.ts";
-import { restampedProgressSql } from "../../sessions/progress_text.ts";
 
 /**
  * The timestamp columns to correct after the system clock has jumped, by table.
@@ -36,22 +35,15 @@ export type Restamp = Stamped & { readonly step: ClockStep; readonly at: number 
 /**
  * This is the SQL version of the function `adjustForClockStep`. The caller can append more `AND`
  * conditions.
- * @param hasProgress true if `positions` has the column `filter_progress`, which repeats `last_seen`
  */
 export function restampSql(
   table: string,
   column: string,
   mark: "?" | "$",
   first: number,
-  hasProgress = false,
 ): string {
   const [shift, firstEpoch, epoch, from] = [0, 1, 2, 3].map((i) => `${mark}${first + i}`);
-  const corrected = `${column} - ${column} % 1000000 + ${shift}`;
-  const changes = [`${column} = ${corrected}`];
-  if (hasProgress && table === "positions") {
-    changes.push(`filter_progress = ${restampedProgressSql("filter_progress", column, corrected)}`);
-  }
-  return `UPDATE ${table} SET ${changes} ` +
+  return `UPDATE ${table} SET ${column} = ${column} - ${column} % 1000000 + ${shift} ` +
     `WHERE ${column} % 1000000 BETWEEN ${firstEpoch} AND ${epoch} AND ${column} >= ${from}`;
 }
 
