@@ -1,25 +1,18 @@
-import { fromMilliseconds, type Nanoseconds } from "./clock.ts";
+import type { Nanoseconds } from "./clock.ts";
 
-const MOMENT = new RegExp(
-  "^(\\d{4}-\\d\\d-\\d\\d)[Tt](\\d\\d:\\d\\d:\\d\\d)(?:\\.(\\d+))?" +
-    "(?:[Zz]|([+-])(\\d\\d):(\\d\\d))$",
-);
+/** Temporal also takes other forms of ISO 8601, and would turn a leap second into the one before. */
+const MOMENT = /^\d{4}-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)$/i;
 
 /**
  * Parses an RFC 3339 timestamp, or returns undefined if it is invalid. Digits beyond nanoseconds
  * are dropped.
  */
 export function parseRfc3339(text: string): Nanoseconds | undefined {
-  const match = MOMENT.exec(text);
-  if (match === null) return undefined;
-  const [, date, time, fraction = "", sign, hours, minutes] = match;
-  const written = `${date}T${time}.000Z`;
-  const ms = Date.parse(written);
-  // `Date.parse` turns a date that does not exist into another day, or into NaN.
-  if (Number.isNaN(ms) || new Date(ms).toISOString() !== written) return undefined;
-  const nanoseconds = fromMilliseconds(ms) + BigInt(fraction.slice(0, 9).padEnd(9, "0"));
-  if (sign === undefined) return nanoseconds;
-  if (Number(hours) > 23 || Number(minutes) > 59) return undefined;
-  const ahead = fromMilliseconds((Number(hours) * 60 + Number(minutes)) * 60_000);
-  return sign === "+" ? nanoseconds - ahead : nanoseconds + ahead;
+  if (!MOMENT.test(text)) return undefined;
+  try {
+    return Temporal.Instant.from(text.replace(/(?<=\.\d{9})\d+/, "")).epochNanoseconds;
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    throw error;
+  }
 }
