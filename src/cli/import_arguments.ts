@@ -17,13 +17,14 @@ export interface ChannelImportCommand extends ConfigurationChoice {
   readonly kind: "import";
   readonly from: string;
   readonly channel: string;
+  readonly hasNoOverlap: boolean;
   readonly isDryRun: boolean;
 }
 
 /** It is repeated here, so that a broker does not load the code of imports. */
 const NO_HEADING: typeof HEADING_IN_IMPORT = "empty heading";
 
-const CHANNEL_FLAGS = ["import", "channel", "config", "data", "dry-run"];
+const CHANNEL_FLAGS = ["import", "channel", "config", "data", "dry-run", "no-overlap"];
 
 export function readImport(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
@@ -52,8 +53,11 @@ export function readImport(
   const channel = of("channel");
   if (channel !== undefined) {
     const other = given.keys().find((name) => !CHANNEL_FLAGS.includes(name));
-    if (other === undefined) return { ...common, channel };
+    if (other === undefined) return { ...common, channel, hasNoOverlap: given.has("no-overlap") };
     return { refusal: `--${other} is for an import into a table, and cannot go with --channel` };
+  }
+  if (given.has("no-overlap")) {
+    return { refusal: "--no-overlap is for an import into a channel, and needs --channel" };
   }
   const table = of("table");
   const zone = of("time-zone");

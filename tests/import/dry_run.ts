@@ -17,7 +17,6 @@ export async function read(
   flags = HALL,
   columns = "temp: REAL",
   keys = "",
-  version = { ImportFile, ImportReport, TableImport },
 ) {
   const route = `{filter: home/+, table: t, levels: {room: 2}, columns: {${columns}}, ${keys}}`;
   const { tables: [table], routes } = accepted(load(`${LEAST}ingest: {routes: [${route}]}`))
@@ -26,7 +25,7 @@ export async function read(
   assert.ok("flags" in command, JSON.stringify(command));
   const said: string[] = [];
   const rows: ImportedRow[] = [];
-  const report = new class extends version.ImportReport {
+  const report = new class extends ImportReport {
     override committed(fresh: readonly ImportedRow[], repeats: number) {
       rows.push(...fresh);
       super.committed(fresh, repeats);
@@ -35,7 +34,7 @@ export async function read(
   const path = Deno.makeTempFileSync();
   try {
     writeFileSync(path, Array.isArray(lines) ? `${lines.join("\n")}\n` : lines);
-    const work = new version.TableImport(new version.ImportFile(path), table, routes, report);
+    const work = new TableImport(new ImportFile(path), table, routes, report);
     await work.examine(command.flags);
     await work.dryRun((text) => said.push(text));
   } finally {

@@ -107,7 +107,7 @@ Deno.test("N40 rows that expire in a full storage are taken back, or their bucke
   }
 });
 
-Deno.test("N40 a file that 0.3.0 imported gets its short lines once, and all after an undo", async () => {
+Deno.test("N40 a file whose note has no count of lines gets its short lines once, and all after an undo", async () => {
   await using site = await openSite();
   const { provider, table } = site;
   const text = `${HEADER}b,2,${NOON}\na,1,${NOON},x\nb,3,${NOON}\n`;
@@ -148,7 +148,7 @@ for (const ids of ["1-5", "6-10"]) {
   });
 }
 
-/** A run at `NOON` leaves this time out, as an older version does with one that it cannot read. */
+/** A run at `NOON` leaves this time out, because it lies in the future. */
 const AHEAD = NOON + 30 * 24 * 3_600_000;
 
 for (const isInterrupted of [false, true]) {
@@ -220,7 +220,7 @@ Deno.test("N43 N44 an import that began without its doubts resumes, and warns of
   makeRoom();
   await assert.rejects(site.imports(text, flags), /its dates repeat/);
 
-  // 0.5.0 stored the same rows without those flags.
+  // A stored note may say that the same rows were read without those flags.
   const notes = await NoteStore.open(site.provider, IMPORT_PASSES);
   const key = `t/${await site.fileOf(text).hash(() => {})}`;
   const [pass] = (await notes.read(key))!;

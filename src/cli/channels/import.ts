@@ -6,12 +6,17 @@ import { ImportStopped } from "../../import/reading.ts";
 import { RecordAdmission } from "../../import/records/admission.ts";
 import { ImportBatches } from "../../import/records/batches.ts";
 import { RecordFile } from "../../import/records/file.ts";
-import { findKnownLines } from "../../import/records/known_lines.ts";
+import { findKnownLines, type KnownLines } from "../../import/records/known_lines.ts";
 import { placeRecipients } from "../../import/records/positions.ts";
 import { ImportRecipients } from "../../import/records/recipients.ts";
 import type { EarlierRecords } from "../../import/records/retention.ts";
 import { demandRoom, maxBytesOf, storeBatch } from "../../import/records/storing.ts";
-import { inspectedTarget, openTarget, storeOf } from "../../import/records/target.ts";
+import {
+  type ImportTarget,
+  inspectedTarget,
+  openTarget,
+  storeOf,
+} from "../../import/records/target.ts";
 import { visible } from "../../platform/text/visible.ts";
 import type { ChannelData } from "../../storage/channels/channel_data.ts";
 import { openChannels, sourceError } from "../../storage/channels/open.ts";
@@ -29,7 +34,7 @@ import { ImportSummary } from "./import_summary.ts";
 import { readersOf } from "./readers.ts";
 
 export async function importChannel(
-  { from, channel: name, isDryRun }: ChannelImportCommand,
+  { from, channel: name, isDryRun, hasNoOverlap }: ChannelImportCommand,
   configuration: Configuration,
   on: Dependencies,
 ): Promise<number> {
@@ -54,7 +59,7 @@ export async function importChannel(
   let work: ChannelImport | undefined;
   try {
     await file.check((fault) => warn(`${from}: ${fault}`), progress);
-    work = new ChannelImport(configuration, channel, file, progress);
+    work = new ChannelImport(configuration, channel, file, hasNoOverlap, progress);
     const sentences = isDryRun ? await work.dryRun() : await work.run(on);
     line.clear();
     on.stdout(sentences.map((text) => `${visible(text)}\n`).join(""));
@@ -90,6 +95,7 @@ class ChannelImport {
     private readonly configuration: Configuration,
     private readonly channel: ChannelConfiguration,
     private readonly file: RecordFile,
+    private readonly hasNoOverlap: boolean,
     private readonly progress: (text: string) => void,
   ) {
     this.summary = new ImportSummary(configuration, channel, file.records);
@@ -104,7 +110,7 @@ class ChannelImport {
       const groups = readers.flatMap(({ kind, name }) => kind === "group" ? name : []);
       const recipients = new ImportRecipients(configuration, channel, subscriptions, groups);
       const target = inspectedTarget(data, earlier);
-      const known = await findKnownLines(this.file, channel, target, this.#showing("compared"));
+      const known = await this.#knownLines(target);
       const batches = new ImportBatches(this.file, channel, target, known, false);
       for await (const { messages } of batches.all(this.#showing("tried"))) {
         summary.add(messages);
@@ -152,7 +158,7 @@ class ChannelImport {
     const next = store.next();
     const bytes = store.kind === "latest" ? 0 : store.bytes();
     const target = openTarget(provider, channel);
-    const known = await findKnownLines(file, channel, target, this.#showing("compared"));
+    const known = await this.#knownLines(target);
     if (bytes + file.bytes > maxBytesOf(channel)) {
       // The file fits after all if enough of it is stored already.
       let added = 0;
@@ -174,6 +180,11 @@ class ChannelImport {
     await provider.flush?.();
     const earlier = { name: channel.name, kind: channel.type, floor, next, bytes };
     return { batches, earlier };
+  }
+
+  #knownLines(target: ImportTarget): Promise<KnownLines> {
+    const { file, channel, hasNoOverlap } = this;
+    return findKnownLines(file, channel, target, hasNoOverlap, this.#showing("compared"));
   }
 
   #subscriptions(): Promise<[clientId: string, filter: string][]> {

@@ -8,8 +8,8 @@ import type { ImportTarget } from "./target.ts";
 
 export class EarlierImportNotes {
   readonly garbled = new Set<string>();
-  /** The topics of the notes that 0.5.0 wrote. */
-  readonly withoutDigests = new Set<string>();
+  /** True if an import has stored lines without noting their digests. */
+  hasUnnotedLines = false;
   readonly #ranges = new Map<string, Pick<PlaceRange, "lowest" | "highest">>();
 
   private constructor(private readonly target: ImportTarget) {}
@@ -19,7 +19,7 @@ export class EarlierImportNotes {
     for await (const stored of target.notes(`${encodeURIComponent(channel)}/+`)) {
       const note = parseNote(IMPORTED_LINES, stored);
       if (note === undefined) notes.garbled.add(stored.topic);
-      else if (note.lines === undefined) notes.withoutDigests.add(stored.topic);
+      else if (note.lines === undefined) notes.hasUnnotedLines ||= await notes.wasStored(note);
       else {
         const { lowest, highest } = note.lines;
         notes.#ranges.set(stored.topic, { lowest, highest });
@@ -29,7 +29,7 @@ export class EarlierImportNotes {
   }
 
   has(topic: string): boolean {
-    return this.#ranges.has(topic) || this.withoutDigests.has(topic);
+    return this.#ranges.has(topic);
   }
 
   /** Returns the topics of the notes whose digests may be those of lines in this range. */

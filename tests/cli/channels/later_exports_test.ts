@@ -1,13 +1,11 @@
-/** Imports of several exports of one channel, also after imports that 0.5.0 has made. */
+/** Imports of several exports of one channel. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { crc32 } from "node:zlib";
 import * as fc from "fast-check";
-import { identityOf, readRecordLine, type RecordLine } from "../../../src/import/records/line.ts";
 import { IMPORTED_LINE_NOTES } from "../../../src/storage/notes/rows.ts";
 import { channelFile } from "../../../src/storage/snapshot/files/file_names.ts";
 import { outcomeOf } from "../../support/in_process.ts";
-import { HOUR, jsonLines, type Line, NOW, parsed, siteOn } from "./site.ts";
+import { HOUR, jsonLines, NOW, parsed, siteOn } from "./site.ts";
 
 type Site = ReturnType<typeof siteOn>;
 
@@ -32,10 +30,10 @@ function change({ source }: Site, sql: string): void {
   database.exec(sql);
 }
 
-/** The notes of 0.5.0 differ from today's only by this field. */
-const AS_RELEASED = `UPDATE latest_values SET checksum = NULL,
-  payload = CAST(json_remove(CAST(payload AS TEXT), '$.lines') AS BLOB)
-  WHERE channel = '${IMPORTED_LINE_NOTES}'`;
+/** Gives the notes the oldest stored form, which has a CRC of each line in place of its digest. */
+const WITHOUT_DIGESTS = `UPDATE latest_values SET checksum = NULL,
+  payload = CAST(json_set(json_remove(CAST(payload AS TEXT), '$.lines'), '$.marks', '5c2e91aa') AS BLOB)
+  WHERE channel = '${IMPORTED_LINE_NOTES}' AND topic LIKE 'log/%'`;
 
 Deno.test("S401 exports with any gaps, overlaps and order add each record once", async () => {
   const files = fc.array(fc.shuffledSubarray(range(1, 30)), { minLength: 4, maxLength: 4 });
@@ -79,35 +77,34 @@ Deno.test("S401 a later export adds the lines whose snapshot an interrupted impo
   assert.deepEqual(await stored(site), [1, 2, 4, 5]);
 });
 
-Deno.test("S401 lines that 0.5.0 has imported are known by their records, and not by a checksum alone", async () => {
-  const twins = ["c50963c80102", "d3f504638284"].map((id) =>
-    line(5_000, { id, time: 1_800_000_000_000 })
-  );
-  const markOf = (line: Line) => crc32(identityOf(readRecordLine(jsonLines([line])) as RecordLine));
-  assert.equal(markOf(twins[0]), markOf(twins[1]));
-  using site = siteOn("sqlite");
-  await site.imports("log", exported(range(1, 1_100)) + jsonLines([twins[0]]));
-  change(site, AS_RELEASED);
-  const later = exported([7, ...range(990, 1_100)]) + jsonLines([twins[1], line(5_001)]);
-  assert.match(await site.imports("log", later, "--dry-run"), /^Would import 2 /);
-  await site.imports("log", later);
-  assert.deepEqual(await stored(site), [...range(1, 1_100), 5_000, 5_000, 5_001]);
-  assert.match(await site.imports("log", later, "--dry-run"), /^Would import 0 /);
-});
+for (const type of ["append", "queue", "latest"]) {
+  Deno.test(`S401 after an import without digests, a further one needs --no-overlap (${type})`, async () => {
+    using site = siteOn("sqlite", `log: {type: ${type}}`);
+    await site.imports("log", exported([1, 2]));
+    change(site, WITHOUT_DIGESTS);
+    const refused = async (offsets: number[], ...flags: string[]) => {
+      const { code, stderr } = await outcomeOf([
+        ...site.importing("log", exported(offsets)),
+        ...flags,
+      ]);
+      assert.equal(code, 1);
+      assert.match(stderr, /has not noted which lines .* nothing is stored; .* add --no-overlap/);
+    };
+    await refused([2, 3], "--dry-run");
+    await refused([2, 3]);
+    assert.deepEqual(await stored(site), [1, 2]);
+    await site.imports("log", exported([3, 4]), "--no-overlap");
+    assert.match(await site.imports("log", exported([4, 5]), "--no-overlap"), /Skipped 1 record/);
+    await refused([1]);
+    assert.deepEqual(await stored(site), [1, 2, 3, 4, 5]);
+  });
+}
 
-Deno.test("S401 finished jobs are not imported again, and a doubt about those of 0.5.0 stores nothing", async () => {
+Deno.test("S401 finished jobs are not imported again", async () => {
   using site = siteOn("sqlite", "log: {type: queue}");
-  const tried = (offsets: number[]) => site.imports("log", exported(offsets), "--dry-run");
   await site.imports("log", exported(range(1, 20)));
   change(site, "DELETE FROM queue_items; UPDATE channels SET bytes = 0 WHERE name = 'log'");
-  assert.match(await tried([5, 21]), /^Would import 1 /);
-  change(site, AS_RELEASED);
-  assert.match(await tried([1, 2, 4, 21]), /^Would import 1 /);
-  assert.match(await tried([11, 12, 15, 20, 21]), /^Would import 1 /);
-  const { code, stderr } = await outcomeOf(site.importing("log", exported([21, 5, 6])));
-  assert.equal(code, 1);
-  assert.match(stderr, /nothing is stored; .*'select\(\.offset < 5 or \.offset > 6\)'/);
-  assert.deepEqual(await stored(site), []);
+  assert.match(await site.imports("log", exported([5, 21]), "--dry-run"), /^Would import 1 /);
 });
 
 Deno.test("S403 a deeply nested field is named by its line, and brackets in a text are no nesting", async () => {

@@ -119,7 +119,7 @@ Deno.test("S420 an export warns if an older record has outlived one of its perio
   assert.equal((await exporting(9)).stderr, "");
 });
 
-Deno.test("S421 after a deletion that kept no times, a time that 0.5.0 found among dead letters still works", async () => {
+Deno.test("S421 after a deletion that kept no times, a time among the remaining dead letters still works", async () => {
   await using server = await InProcessServer.start({ channels });
   const { store, offsets } = await filled(server, "jobs__dlq", [90, 80, 70]);
   await store.removeMany([1]);

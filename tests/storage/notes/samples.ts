@@ -79,14 +79,20 @@ function samples(kind: NoteKind<unknown>, topic: string, ...notes: unknown[]): S
 
 export const SAMPLES: readonly Sample[] = [
   samples(bridge.VALUE_POSITION, `${READER}/state`, 0, 120),
-  samples(bridge.HELD_TOPIC, HELD, held, { ...held, hold }, {
-    ...held,
-    hold: { ...hold, refusal: { ...refusal, kind: "hangup", timedOut: true } },
-  }),
-  samples(bridge.HEALING, `${PEER}/healing`, healing, { ...healing, aheadMs: -1.5 }, {
-    ...healing,
-    address: "tcp://centre:1883",
-  }),
+  samples(
+    bridge.HELD_TOPIC,
+    HELD,
+    held,
+    { ...held, hold },
+    { ...held, hold: { ...hold, refusal: { ...refusal, kind: "hangup", timedOut: true } } },
+  ),
+  samples(
+    bridge.HEALING,
+    `${PEER}/healing`,
+    healing,
+    { ...healing, aheadMs: -1.5 },
+    { ...healing, address: "tcp://centre:1883" },
+  ),
   samples(bridge.SENT_STREAM, `${READER}/log/sent`, stream, { ...stream, loss, unknownBelow: 1 }),
   samples(bridge.SENT_STREAM, `${READER}/retained/sent`, {
     ...stream,
@@ -114,10 +120,15 @@ export const SAMPLES: readonly Sample[] = [
     { name: "office", isWebhook: true, rules: [{ filter: "#", relay: false }], ends: [["log", 8]] },
   ]),
   samples(bridge.RETRY_BUDGET, "up/parked/budget", { bytes: -10.5, ms: MS }),
-  samples(bridge.BRIDGE_LOSSES, "up/losses/recent", { causes: {}, settled: [] }, {
-    causes: { retention: { records: 40, atMost: false } },
-    settled: [["bridge:up log/# on log", [[1, 41]]]],
-  }),
+  samples(
+    bridge.BRIDGE_LOSSES,
+    "up/losses/recent",
+    { causes: {}, settled: [] },
+    {
+      causes: { retention: { records: 40, atMost: false } },
+      settled: [["bridge:up log/# on log", [[1, 41]]]],
+    },
+  ),
   samples(bridge.ERASED_FILTERS, "filters", [{
     wildcards: "/+/#",
     hash: "c2Fnd",
@@ -126,22 +137,27 @@ export const SAMPLES: readonly Sample[] = [
   samples(bridge.RETAINED_HASH, "up/retained/c2FndWluc2", "c2FndWluc2"),
   samples(bridge.PEER_FILTERS, PEER, [], ["orders/#", "$share/desk/jobs/+"]),
   samples(bridge.PEER_FILTERS, PEER.replace("/", "/try_private%20"), ["a/#"]),
-  samples(bridge.STREAM_PROGRESS, `c2Fnd/${stream.id}`, {
-    provider: "disk",
-    version: 100_003,
-    has: [[1, 9]],
-    owed: { a: [4, 3] },
-  }, { provider: "disk", version: 1, has: [], owed: {}, name: stream.id, witness: [8, "c2F"] }),
+  samples(
+    bridge.STREAM_PROGRESS,
+    `c2Fnd/${stream.id}`,
+    { provider: "disk", version: 100_003, has: [[1, 9]], owed: { a: [4, 3] } },
+    { provider: "disk", version: 1, has: [], owed: {}, name: stream.id, witness: [8, "c2F"] },
+  ),
   samples(bridge.SENDER_FINGERPRINTS, "fingerprints/c2Fnd", "c2FndWluc2Bc2FndWlu-_C"),
   samples(bridge.LAST_SALVAGE, "salvage", { id: "0123456789ab", lostRecords: true }),
-  samples(bridge.KNOWN_GATEWAY, bridge.gatewayTopicOf({ clientId: "gw-north" }), {
-    clientId: "gw-north",
-    user: "north",
-    reports: true,
-    state: "down",
-    version: "0.6.0",
-    health: { waiting: 40, ageMs: -5_000, problems: 1 },
-  }, { clientId: "gw-north", user: "", reports: true, state: "connected" }),
+  samples(
+    bridge.KNOWN_GATEWAY,
+    bridge.gatewayTopicOf({ clientId: "gw-north" }),
+    {
+      clientId: "gw-north",
+      user: "north",
+      reports: true,
+      state: "down",
+      version: "0.6.0",
+      health: { waiting: 40, ageMs: -5_000, problems: 1 },
+    },
+    { clientId: "gw-north", user: "", reports: true, state: "connected" },
+  ),
   samples(bridge.CLOCK_SETBACKS, "clock", [], [[MS, 5]]),
   samples(bridge.KNOWN_REPORTS, "in/state/a", [{ hash: "c2F", ms: MS, id: "i", from: "pump" }]),
   samples(bridge.KNOWN_REPORTS, "erased c2Fnd", [], [{ hash: "", ms: 0 }]),
@@ -181,25 +197,37 @@ export const SAMPLES: readonly Sample[] = [
   }),
   samples(broker.ID_EPOCH, "epoch", { epoch: 3, blocks: [63, 0, 17], freshFrom: 2 }),
   samples(broker.REFUSED_SESSIONS, "sessions", { "the filter lies inside queue jobs": 500 }),
-  samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }, {
-    marks: "5c2e91aa",
-    end: 2,
-    lines: { digests: "q83vASNFZ4k-", lowest: 5, highest: 5 },
-  }),
+  samples(
+    broker.IMPORTED_LINES,
+    "log/aGFzaA",
+    { end: 2, witness: 7 },
+    { end: 2, lines: { digests: "q83vASNFZ4k-", lowest: 5, highest: 5 } },
+  ),
   samples(broker.IMPORTED_OFFSETS, "log", [], [[1, 4]]),
-  samples(broker.TAIL_FILTERS, "filters", [], [{
-    channel: "orders",
-    provider: "disk",
-    own: ["orders/#"],
-    ceded: ["orders/state"],
-  }]),
-  samples(broker.PLACEMENTS, "placements/orders", [{ filters: ["orders/#"], offset: 1 }], [
-    { filters: ["orders/#"], offset: 7, at: 1_800_000_000_000 },
-  ]),
+  samples(
+    broker.TAIL_FILTERS,
+    "filters",
+    [],
+    [{
+      channel: "orders",
+      provider: "disk",
+      own: ["orders/#"],
+      ceded: ["orders/state"],
+    }],
+  ),
+  samples(
+    broker.PLACEMENTS,
+    "placements/orders",
+    [{ filters: ["orders/#"], offset: 1 }],
+    [{ filters: ["orders/#"], offset: 7, at: 1_800_000_000_000 }],
+  ),
   samples(broker.PLACED_READER, "placed/orders/aGFzaA", { until: 7 }),
-  samples(broker.REFUSED_PROGRESS, "progress/log/aGFzaA", {}, {
-    beginnings: [{ offset: 1 }, { offset: 4, endsAt: 1800 }],
-  }),
+  samples(
+    broker.REFUSED_PROGRESS,
+    "progress/log/aGFzaA",
+    {},
+    { beginnings: [{ offset: 1 }, { offset: 4, endsAt: 1800 }] },
+  ),
   samples(broker.CLOSED_DEAD_LETTERS, "closed/jobs", [], [[1, 4]]),
   samples(broker.PURGED_DEAD_LETTERS, "purged/jobs", [], [[1, 4]]),
   samples(broker.SUBSCRIBER_LOSSES, "losses/recent", {
@@ -228,17 +256,23 @@ export const SAMPLES: readonly Sample[] = [
   samples(table.ROLLUP_PLACED, "daily", true),
   samples(table.ROLLUP_DISORDER, "daily/0/86400000", true),
   samples(table.UNDATED_SPANS, "climate", [["home/hall", 1, MS, MS]]),
-  samples(table.TABLE_WILL, "links/7/tug7", { kind: "will", cells: { state: "lost" } }, {
-    kind: "death",
-    cells: {},
-    quiet: true,
-  }),
+  samples(
+    table.TABLE_WILL,
+    "links/7/tug7",
+    { kind: "will", cells: { state: "lost" } },
+    { kind: "death", cells: {}, quiet: true },
+  ),
   samples(table.OLDEST_IMPORTED, "climate", MS, null),
-  samples(table.IMPORT_PASSES, "climate/c2F", [pass], [pass, {
-    ...pass,
-    read: { flags: "", checksum: -7, lines: 3 },
-    ids: [1, 3],
-  }]),
+  samples(
+    table.IMPORT_PASSES,
+    "climate/c2F",
+    [pass],
+    [pass, {
+      ...pass,
+      read: { flags: "", checksum: -7, lines: 3 },
+      ids: [1, 3],
+    }],
+  ),
   samples(table.EXPIRY_NOTED_FROM, "climate/expiring/from", 0),
   samples(table.EXPIRING_IDS, "climate/expiring/ids", [], [4, 5]),
   samples(table.EXPIRED_ROWS, "daily/expired/4", [[["hall", 1, null], MS, [4, 5], { t: 2 }]]),
@@ -246,10 +280,12 @@ export const SAMPLES: readonly Sample[] = [
     ["speed", "1", 10],
     ["motor", null, 19, ["Motor", [["rpm", null, 3]], []]],
   ]),
-  samples(table.SPARKPLUG_SESSION, "session/spBv1.0/g/NBIRTH/n", { bdSeq: "3", earlier: ["2"] }, {
-    ended: "died",
-    death: { at: 1, seq: 2, lastAt: 0, hasGap: true },
-  }),
+  samples(
+    table.SPARKPLUG_SESSION,
+    "session/spBv1.0/g/NBIRTH/n",
+    { bdSeq: "3", earlier: ["2"] },
+    { ended: "died", death: { at: 1, seq: 2, lastAt: 0, hasGap: true } },
+  ),
   samples(table.BIRTHS_RECALLED, "recalled/plant", true),
   samples(table.BIRTH_WAITS, "waits/allowed", true),
   samples(table.ALERT_CHANGE, "change/7", alert, {
