@@ -3,6 +3,7 @@ import type { Findings } from "../config/yaml/finding.ts";
 import { readHash } from "../passwords/hash.ts";
 import { type PasswordLine, readLine, userNameFault } from "../passwords/lines.ts";
 import { memoryToCheckText } from "../passwords/plugin_hashes.ts";
+import { exactTextOf, NOT_TEXT } from "../platform/text/file_text.ts";
 import { readScopes } from "./scopes.ts";
 import { atOnce, type Steps } from "../platform/async/steps.ts";
 
@@ -69,11 +70,9 @@ export function* readingPasswordFile(
     findings.add(top, undefined, `is larger than ${most}MiB; is it a password file?`);
     return new PasswordFile(file, credentials, true);
   }
-  let text: string;
-  try {
-    text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    findings.add(top, undefined, "is not UTF-8 text; save it as UTF-8");
+  const text = exactTextOf(bytes);
+  if (text === undefined) {
+    findings.add(top, undefined, NOT_TEXT);
     return new PasswordFile(file, credentials, true);
   }
   let faults = 0;

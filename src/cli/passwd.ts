@@ -4,6 +4,7 @@ import { hashPassword, readHash, writeHash } from "../passwords/hash.ts";
 import { removeUser, setHash, setScope } from "../passwords/edit.ts";
 import { readLine } from "../passwords/lines.ts";
 import { readScopes } from "../auth/scopes.ts";
+import { exactTextOf, NOT_TEXT } from "../platform/text/file_text.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
@@ -122,11 +123,9 @@ function readText(path: string): string | undefined {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    throw new Deno.errors.InvalidData("it is not UTF-8 text; save it as UTF-8");
-  }
+  const text = exactTextOf(bytes, { ignoreBOM: true });
+  if (text === undefined) throw new Deno.errors.InvalidData(`it ${NOT_TEXT}`);
+  return text;
 }
 
 /**

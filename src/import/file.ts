@@ -1,12 +1,12 @@
 /** Reads a file of any size as lines, whether it is gzipped or not. */
-import { Buffer } from "node:buffer";
+import { Buffer, isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { bufferCollector } from "../platform/memory/garbage.ts";
-import { withLatin1 } from "../storage/tables/repair.ts";
-import { type FileReading, ImportStopped, type LineFormat } from "./reading.ts";
+import { encodingOf, type FileEncoding } from "../platform/text/file_text.ts";
+import { cited, type FileReading, ImportStopped, type LineFormat } from "./reading.ts";
 
 /** As large as the largest payload that a table decodes. */
 const LONGEST_LINE = 1024 * 1024;
@@ -17,7 +17,13 @@ const MOST_JOINED = 100;
 /** The lines from which the format, the header and the decimal mark are told. */
 const SAMPLE_LINES = 1_000;
 
+const BEYOND_ASCII = /[\x80-\xff]/;
+
 export class ImportFile {
+  /** The lines of the last pass that do not fit the file's encoding, and the first of them. */
+  garbled: { count: number; readonly first: string } | undefined;
+  /** Unless the file is in UTF-16, this is known from the first lines that are not ASCII. */
+  #encoding: FileEncoding | undefined;
   /** The uncompressed bytes that the running pass over the file has read. */
   #read = 0;
   #size = 0;
@@ -93,25 +99,28 @@ export class ImportFile {
   }
 
   /**
-   * Reads UTF-8, Latin-1, and UTF-16 with a byte order mark.
    * @param longest a longer line is cut, and stays longer than this
-   * @param decode reads a line that is neither ASCII nor UTF-16
+   * @param decode reads a line that is neither ASCII nor UTF-16, if the format allows no guess
    */
   async *lines(
     longest = LONGEST_LINE,
-    decode: (bytes: Buffer) => string = withLatin1,
+    decode?: (bytes: Buffer) => string,
   ): AsyncIterable<string[]> {
     let utf16: TextDecoder | undefined;
     let rest: string | undefined;
     let isInLine = false;
-    const decoded = (line: string) =>
-      utf16 || line.length > longest || !/[\x80-\xff]/.test(line)
-        ? line
-        : decode(Buffer.from(line, "latin1")).replace(/^\ufeff/, "");
+    this.garbled = undefined;
+    const isRaw = (line: string) => !utf16 && line.length <= longest && BEYOND_ASCII.test(line);
+    const decoded = (lines: string[]) =>
+      lines.map((line) => {
+        if (!isRaw(line)) return line;
+        decode ??= this.#decoder(lines.filter(isRaw));
+        return decode(Buffer.from(line, "latin1"));
+      });
     for await (const chunk of this.#chunks()) {
-      const mark = rest === undefined && chunk.toString("hex", 0, 2);
-      if (mark === "fffe") utf16 = new TextDecoder("utf-16le");
-      if (mark === "feff") utf16 = new TextDecoder("utf-16be");
+      const encoding = rest === undefined && encodingOf(chunk);
+      if (encoding === "UTF-16LE" || encoding === "UTF-16BE") utf16 = new TextDecoder(encoding);
+      // Until a line is decoded, each of its characters stands for one byte.
       const text = utf16?.decode(chunk, { stream: true }) ?? chunk.toString("latin1");
       // Splitting a long line again with each chunk would take quadratic time.
       if (isInLine && !/[\r\n]/.test(text)) {
@@ -123,9 +132,25 @@ export class ImportFile {
       rest = lines.pop()!;
       isInLine = !rest.endsWith("\r");
       if (rest.length > longest) rest = rest.slice(0, longest) + rest.slice(-2);
-      yield lines.map(decoded);
+      yield decoded(lines);
     }
-    if (rest) yield [decoded(rest.trimEnd())];
+    // Only the text can be trimmed, because the last byte of `à` would pass for a space.
+    if (rest) yield [rest.length > longest ? rest : decoded([rest])[0].trimEnd()];
+  }
+
+  #decoder(rawLines: readonly string[]): (bytes: Buffer) => string {
+    // With a line end in front, stray bytes at the start of a line are no byte order mark.
+    const encoding = this.#encoding ??= encodingOf(
+      Buffer.from(`\n${rawLines.join("\n")}`, "latin1"),
+    );
+    const decoder = new TextDecoder(encoding);
+    return (bytes) => {
+      const text = decoder.decode(bytes);
+      if (isUtf8(bytes) !== (encoding === "UTF-8")) {
+        (this.garbled ??= { count: 0, first: cited(text) }).count++;
+      }
+      return text;
+    };
   }
 
   async *#chunks(): AsyncIterable<Buffer> {

@@ -52,7 +52,7 @@ export class TableImport {
   #topics!: Topics;
   #sameTimes!: SameTimes;
   #headings: FileHeading[] | undefined;
-  /** They stop a new import. One that an older version has begun goes on, and warns of them. */
+  /** They stop a new import. One that was begun with the same command goes on, and warns of them. */
   #doubts: readonly string[] = [];
   #hash = "";
   #flags: ImportFlags = {};
@@ -132,7 +132,7 @@ export class TableImport {
       }
       report.progress(`${report.stored} rows read`);
     }
-    report.sameTimes = this.#sameTimes.warnings();
+    report.warnings = this.#warnings();
   }
 
   async run(provider: Provider): Promise<void> {
@@ -186,10 +186,18 @@ export class TableImport {
       await committing;
     }
     report.earlier = Math.min(report.earlier, earlier.lines);
-    report.sameTimes = this.#sameTimes.warnings();
+    report.warnings = this.#warnings();
     report.advice = this.#doubts.map((doubt) =>
       `The file is read as in the earlier import. If that is wrong, take it back first: ${doubt}.`
     ).concat(earlier.advice(this.#pass));
+  }
+
+  #warnings(): string[] {
+    const { garbled } = this.file;
+    return this.#sameTimes.warnings().concat(
+      garbled === undefined ? [] : "Lines that seem to have another encoding than the rest, " +
+        `and may be garbled: ${garbled.count}, such as ${garbled.first}.`,
+    );
   }
 
   #stopIfInDoubt(): void {

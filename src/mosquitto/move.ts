@@ -25,6 +25,7 @@ export function linesOf(text: string, file: string): Remark[] {
   });
 }
 
+/** Mosquitto takes only UTF-8 for names and topics, whatever the comments around them are in. */
 export function readText(path: string): string {
   return new TextDecoder().decode(readNamedFile(path));
 }

@@ -144,8 +144,8 @@ Deno.test("what is no password file at all is reported in a few lines", () => {
   const { bullets } = read("no colon here\n".repeat(1_000));
   assert.equal(bullets.length, 21);
   assert.ok(bullets.includes("1:1 has 980 more lines that are wrong; is it a password file?"));
-  assert.deepEqual(read(Uint8Array.of(0x61, 0x3a, 0xff)).bullets, [
-    "1:1 is not UTF-8 text; save it as UTF-8",
+  assert.deepEqual(read(Uint8Array.of(0x61, 0x3a, 0xff, 0x01)).bullets, [
+    "1:1 is not text in one encoding; save it as UTF-8",
   ]);
   assert.deepEqual(read(new Uint8Array(LARGEST_PASSWORD_FILE_BYTES + 1)).bullets, [
     "1:1 is larger than 32MiB; is it a password file?",

@@ -4,6 +4,7 @@ import { isPassword, readHash } from "../../src/passwords/hash.ts";
 import { passwd } from "../../src/cli/passwd.ts";
 import { type PasswdCommand, readPasswd } from "../../src/cli/passwd_arguments.ts";
 import { cheapHash } from "../auth/support.ts";
+import { SAVED } from "../support/encodings.ts";
 
 const SECRET = "correct horse battery";
 
@@ -110,10 +111,10 @@ Deno.test("without a password operand it is asked for twice", () =>
 Deno.test("two passwords that differ, none, and an empty one change nothing", () =>
   inDirectory(async (file) => {
     const differ = await run(command("add", file, "alice"), [SECRET, `${SECRET} `]);
-    assert.deepEqual([differ.code, differ.stderr], [
-      1,
-      `saguin: ${file}: the two passwords differ; nothing is changed\n`,
-    ]);
+    assert.deepEqual(
+      [differ.code, differ.stderr],
+      [1, `saguin: ${file}: the two passwords differ; nothing is changed\n`],
+    );
     const gaveUp = await run(command("add", file, "alice"));
     assert.equal(
       gaveUp.stderr,
@@ -138,11 +139,10 @@ Deno.test("list names the users, with their scopes, and no hashes", () =>
     const hash = cheapHash("x");
     Deno.writeTextFileSync(file, `# a\nbob:${hash}\nalice:${hash}:/metrics,/v1/operations\n`);
     const outcome = await run(command("list", file));
-    assert.deepEqual([outcome.code, outcome.stdout, outcome.stderr], [
-      0,
-      "bob\nalice\t/metrics,/v1/operations\n",
-      "",
-    ]);
+    assert.deepEqual(
+      [outcome.code, outcome.stdout, outcome.stderr],
+      [0, "bob\nalice\t/metrics,/v1/operations\n", ""],
+    );
   }));
 
 Deno.test("list of a file with lines that a broker refuses names the rest and exits 1", () =>
@@ -161,10 +161,10 @@ Deno.test("delete takes the user out, and says so when there is none", () =>
     assert.equal((await run(command("delete", file, "bob"))).code, 0);
     assert.equal(Deno.readTextFileSync(file), `alice:${cheapHash("a")}\n`);
     const again = await run(command("delete", file, "bob"));
-    assert.deepEqual([again.code, again.stderr], [
-      1,
-      `saguin: ${file}: "bob" is no user of the file\n`,
-    ]);
+    assert.deepEqual(
+      [again.code, again.stderr],
+      [1, `saguin: ${file}: "bob" is no user of the file\n`],
+    );
   }));
 
 Deno.test("scope sets the whole list of routes, and all clears it", () =>
@@ -194,22 +194,34 @@ Deno.test("a file that is not there is made by add alone", () =>
       ]
     ) {
       const outcome = await run(read);
-      assert.deepEqual([outcome.code, outcome.stderr], [
-        1,
-        `saguin: ${file}: there is no such file\n`,
-      ]);
+      assert.deepEqual(
+        [outcome.code, outcome.stderr],
+        [1, `saguin: ${file}: there is no such file\n`],
+      );
     }
     const outcome = await run(command("add", `${file}/x`, "a", SECRET));
     assert.equal(outcome.code, 1);
     assert.match(outcome.stderr, /^saguin: .*\/x: /);
   }));
 
+for (const [encoding, save] of Object.entries(SAVED)) {
+  Deno.test(`a file in ${encoding} keeps its users, and is written back in UTF-8`, () =>
+    inDirectory(async (file) => {
+      await run(command("add", file, "Jürgen", SECRET));
+      const before = Deno.readTextFileSync(file);
+      Deno.writeFileSync(file, save(before));
+      assert.equal((await run(command("add", file, "Zoë", SECRET))).code, 0);
+      const after = new TextDecoder().decode(Deno.readFileSync(file));
+      assert.ok(after.startsWith(`${before}Zoë:`), after);
+    }));
+}
+
 Deno.test("a file that is no text is left alone", () =>
   inDirectory(async (file) => {
-    Deno.writeFileSync(file, Uint8Array.of(0x61, 0xff, 0x3a));
+    Deno.writeFileSync(file, Uint8Array.of(0x61, 0xff, 0x01, 0x3a));
     const outcome = await run(command("add", file, "a", SECRET));
-    assert.match(outcome.stderr, /: it is not UTF-8 text; save it as UTF-8\n$/);
-    assert.deepEqual(Deno.readFileSync(file), Uint8Array.of(0x61, 0xff, 0x3a));
+    assert.match(outcome.stderr, /: it is not text in one encoding; save it as UTF-8\n$/);
+    assert.deepEqual(Deno.readFileSync(file), Uint8Array.of(0x61, 0xff, 0x01, 0x3a));
   }));
 
 Deno.test("on a terminal, a change mentions the reload", () =>

@@ -1,8 +1,10 @@
 /** What YAML may and may not hold here, with the place of each finding. */
 import assert from "node:assert/strict";
+import { lookUp } from "../../src/config/defaults/draft.ts";
 import { LARGEST_FILE_BYTES, readDocument } from "../../src/config/yaml/document.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
 import { channels, FILE, findings, LEAST, load } from "./support.ts";
+import { SAVED } from "../support/encodings.ts";
 
 Deno.test("the report is a header, the file, and one bullet a finding by line", () => {
   const loading = load("broker:\n  id: b\n  log_level: loud\nchanels: {}\n");
@@ -106,10 +108,20 @@ Deno.test("an empty file is valid", () => {
   }
 });
 
-Deno.test("bytes that are not UTF-8 are refused", () => {
+Deno.test("a document means the same in every encoding", () => {
+  for (const [encoding, save] of Object.entries(SAVED)) {
+    const document = readDocument(save("unit: € – µg/m³\r\n"), FILE, new Findings());
+    assert.equal(Object(lookUp(document!, "unit")).text, "€ – µg/m³", encoding);
+  }
+});
+
+Deno.test("bytes that are not text are refused", () => {
   const found = new Findings();
-  assert.equal(readDocument(new Uint8Array([0x61, 0x3a, 0x20, 0xff]), FILE, found), undefined);
-  assert.match(found.report(FILE), /1:1 is not UTF-8 text; save it as UTF-8\n/);
+  assert.equal(
+    readDocument(new Uint8Array([0x61, 0x3a, 0x20, 0xff, 0x01]), FILE, found),
+    undefined,
+  );
+  assert.match(found.report(FILE), /1:1 is not text in one encoding; save it as UTF-8\n/);
 });
 
 Deno.test("half a surrogate pair is refused, so that every text can be encoded", () => {
@@ -154,11 +166,15 @@ Deno.test("a long value is quoted by its beginning", () => {
 });
 
 Deno.test("an unreadable file is one finding", () => {
-  const loading = load("", {}, {
-    readFile: () => {
-      throw new Deno.errors.PermissionDenied("Permission denied (os error 13): readfile 'x'");
+  const loading = load(
+    "",
+    {},
+    {
+      readFile: () => {
+        throw new Deno.errors.PermissionDenied("Permission denied (os error 13): readfile 'x'");
+      },
     },
-  });
+  );
   assert.deepEqual(findings(loading), [
     "cannot be read: Permission denied; let the user that runs the broker read it",
   ]);

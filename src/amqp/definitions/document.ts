@@ -1,6 +1,7 @@
 /** Reads a `definitions.json` and checks its overall form. `import.ts` checks each entry. */
 import { ApiError, type Json } from "../management/json.ts";
 import { isObject } from "../../platform/json_object.ts";
+import { exactTextOf, NOT_TEXT } from "../../platform/text/file_text.ts";
 
 const LISTS = [
   "users",
@@ -42,22 +43,17 @@ export function definitionsFrom(json: unknown): DefinitionsFile {
   return { ...Object.fromEntries(lists), unknownKeys };
 }
 
-/**
- * Returns the definitions, or what is wrong with the file. The file may be UTF-16 with a byte order
- * mark, because Windows PowerShell writes a redirected export that way.
- */
+/** Returns the definitions, or what is wrong with the file. */
 export function parseDefinitions(bytes: Uint8Array): DefinitionsFile | string {
-  const mark = bytes[0] << 8 | bytes[1];
-  const encoding = mark === 0xfffe ? "utf-16le" : mark === 0xfeff ? "utf-16be" : "utf-8";
+  const text = exactTextOf(bytes);
+  if (text === undefined) return NOT_TEXT;
   let json: unknown;
   try {
-    json = JSON.parse(new TextDecoder(encoding, { fatal: true }).decode(bytes));
+    json = JSON.parse(text);
   } catch (error) {
     // The parser's message can quote the file, which holds password hashes.
     const place = /\(line \d+ column \d+\)/.exec(String(error))?.[0];
-    return error instanceof SyntaxError
-      ? `is not valid JSON${place ? ` ${place}` : ""}; export it again`
-      : "is not UTF-8 text; save it as UTF-8";
+    return `is not valid JSON${place ? ` ${place}` : ""}; export it again`;
   }
   try {
     return definitionsFrom(json);

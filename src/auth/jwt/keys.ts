@@ -10,6 +10,7 @@ import type { ReadFile } from "../../config/named_files.ts";
 import { ALGORITHMS_BY_KEY } from "../../config/table/jwt.ts";
 import { unreadable } from "../../config/walk.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { encodingOf, textOf } from "../../platform/text/file_text.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 
 export type JwtConfiguration = Fields<"broker.auth.jwt">;
@@ -131,13 +132,6 @@ export function setOfKeys(keys: readonly TokenKey[]): { keys: object[] } {
   };
 }
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark, which is what PowerShell's `>` writes. */
-function textOf(bytes: Uint8Array): string {
-  const mark = bytes[0] << 8 | bytes[1];
-  return new TextDecoder(mark === 0xfffe ? "utf-16le" : mark === 0xfeff ? "utf-16be" : "utf-8")
-    .decode(bytes);
-}
-
 export function readKeySet(bytes: Uint8Array, skip?: KeySkipped): KeysReading {
   let set: unknown;
   try {
@@ -195,10 +189,15 @@ export function readSecret(bytes: Uint8Array, encoding: "plain" | "base64"): Key
 
 /**
  * Removes what an editor adds to a text: a byte order mark, and white space at the end. A file of
- * random bytes is left as it is, because its last byte may look like a line end.
+ * random bytes is left as it is, because its last byte may look like a line end. So is one in
+ * Windows-1252, or in UTF-16 without a mark, because an issuer may sign with exactly these bytes.
  */
 function secretInFile(bytes: Uint8Array): Uint8Array {
-  const text = textOf(bytes).trimEnd();
+  const encoding = encodingOf(bytes);
+  const whole = textOf(bytes);
+  const lacksMark = encoding !== "UTF-8" && bytes.length <= 2 * whole.length;
+  if (lacksMark) return bytes;
+  const text = whole.trimEnd();
   const isText = !/[\p{Cc}\ufffd]/u.test(text.replaceAll(/\s/g, ""));
   return isText ? new TextEncoder().encode(text) : bytes;
 }

@@ -9,6 +9,7 @@ import { withFiles } from "../../platform/file_timeouts.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import { unreadable } from "../../config/walk.ts";
 import { signingKeys, signingSecretFault } from "../../config/resolve/webhooks.ts";
+import { textOf } from "../../platform/text/file_text.ts";
 import { withoutBlankLines } from "../../platform/text/secret_text.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 
@@ -27,7 +28,7 @@ export function readSecrets(
   const read = (file: string | undefined, faultOf: (text: string) => string | undefined) => {
     if (file === undefined) return undefined;
     try {
-      const text = withoutBlankLines(new TextDecoder().decode(readFile(file)));
+      const text = withoutBlankLines(textOf(readFile(file)));
       const fault = faultOf(text);
       if (fault === undefined) return text;
       refuse(file, fault);

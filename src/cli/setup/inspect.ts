@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { loadConfiguration } from "../../config/load.ts";
 import { shownWebhookUrl } from "../../config/resolve/webhooks.ts";
 import { errorText } from "../../platform/log/log.ts";
+import { textOf } from "../../platform/text/file_text.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { tryPorts } from "../../server/dry_run/ports.ts";
 import type { Dependencies } from "../main.ts";
@@ -44,7 +45,7 @@ export async function inspectStep(
   if ("findings" in loading) return 0;
   const choices = choicesOf(loading.configuration);
   on.stdout(factLines({
-    unedited: siteText(choices) === new TextDecoder().decode(bytes),
+    unedited: siteText(choices) === textOf(bytes),
     backup_dir: choices.backupDir,
     backup_files: choices.backupFiles,
     tls: choices.tls,

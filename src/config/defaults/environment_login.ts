@@ -4,6 +4,7 @@
  */
 import { hashPasswordRepeatably, writeHash } from "../../passwords/hash.ts";
 import { setHash } from "../../passwords/edit.ts";
+import { exactTextOf, NOT_TEXT } from "../../platform/text/file_text.ts";
 import { withoutBlankLines } from "../../platform/text/secret_text.ts";
 import type { ReadFile } from "../named_files.ts";
 import type { Variables } from "./overrides.ts";
@@ -37,7 +38,9 @@ function valueOf(name: string, variables: Variables, readFile: ReadFile): string
   if (value !== undefined) throw new Error(`${name} and ${name}_FILE are both set; set only one`);
   let text: string;
   try {
-    text = withoutBlankLines(new TextDecoder("utf-8", { fatal: true }).decode(readFile(file)));
+    const read = exactTextOf(readFile(file));
+    if (read === undefined) throw new Error(`it ${NOT_TEXT}`);
+    text = withoutBlankLines(read);
   } catch (error) {
     const shown = looksLikePath(file) ? file : HIDDEN;
     throw new Error(`${name}_FILE names ${shown}, which cannot be read: ${reason(error)}`);

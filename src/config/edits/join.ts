@@ -6,6 +6,7 @@
 import type { Steps } from "../../platform/async/steps.ts";
 import { lookUp, put } from "../defaults/draft.ts";
 import type { ReadFile } from "../named_files.ts";
+import { exactTextOf } from "../../platform/text/file_text.ts";
 import { pathOf, unreadable } from "../walk.ts";
 import { type DocumentNode, type MapNode, readingDocument } from "../yaml/document.ts";
 import type { Findings, Place } from "../yaml/finding.ts";
@@ -13,8 +14,6 @@ import { EDITS_KEY, ENTRY_LISTS } from "./saved.ts";
 
 /** This holds more than a thousand rules or routes. */
 export const LARGEST_EDITS_BYTES = 256 * 1024;
-
-const [LF, CR] = [0x0a, 0x0d];
 
 const ONLY = "this file holds only ingest.routes, alerts.rules, values and devices";
 
@@ -79,7 +78,8 @@ function* editsDocument(
   }
   if (bytes.length <= LARGEST_EDITS_BYTES) {
     // The parser ends no line at a lone CR, so the first comment would hide the whole file.
-    const lines = bytes.map((byte, i) => byte === CR && bytes[i + 1] !== LF ? LF : byte);
+    const text = exactTextOf(bytes)?.replace(/\r(?!\n)/g, "\n");
+    const lines = text === undefined ? bytes : new TextEncoder().encode(text);
     return yield* readingDocument(lines, place.file, findings);
   }
   const says = `is larger than ${LARGEST_EDITS_BYTES / 1024}KiB; ` +

@@ -1,4 +1,5 @@
 /** Tells the routes and rules of `broker.operations.edits_file` from those of the main file. */
+import { textOf } from "../../platform/text/file_text.ts";
 import { type Block, routesByTable, routesIn, rulesIn, type Settings } from "../settings.ts";
 import { markIn } from "./missing.ts";
 
@@ -16,7 +17,7 @@ export function editsFileOf(settings: Settings): string | undefined {
 /** Returns the `markIn` the edits file, if one is configured. */
 export function editsMarkOf(settings: Settings): string | undefined {
   const file = editsFileOf(settings);
-  return file && markIn(new TextDecoder().decode(settings.sources.get(file)));
+  return file && markIn(textOf(settings.sources.get(file)));
 }
 
 /** Returns true if a route, a rule or a whole section comes from the edits file. */

@@ -7,6 +7,7 @@
  */
 import { memory } from "../../platform/memory/account.ts";
 import { atOnce, type Steps } from "../../platform/async/steps.ts";
+import { exactTextOf, NOT_TEXT } from "../../platform/text/file_text.ts";
 import { DocumentReader, TOO_DEEP } from "./document_reader.ts";
 import type { Findings, Place } from "./finding.ts";
 import { mosquittoFault } from "./mosquitto_format.ts";
@@ -100,11 +101,9 @@ export function* readingDocument(
     findings.add(top, undefined, `is larger than ${LARGEST_FILE_BYTES / 1024 ** 2}MiB; split it`);
     return undefined;
   }
-  let text: string;
-  try {
-    text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    findings.add(top, undefined, "is not UTF-8 text; save it as UTF-8");
+  const text = exactTextOf(bytes);
+  if (text === undefined) {
+    findings.add(top, undefined, NOT_TEXT);
     return undefined;
   }
   const foreign = mosquittoFault(text);

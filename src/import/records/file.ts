@@ -88,7 +88,9 @@ export class RecordFile {
   }
 }
 
-/** A guess at another encoding would change the bytes of a payload. */
+const UTF8 = new TextDecoder();
+
+/** JSON has no single-byte encodings, and a guess at one would change the bytes of a payload. */
 function strictUtf8(bytes: Buffer): string {
-  return isUtf8(bytes) ? bytes.toString() : NOT_UTF8;
+  return isUtf8(bytes) ? UTF8.decode(bytes) : NOT_UTF8;
 }

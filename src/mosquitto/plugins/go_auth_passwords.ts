@@ -36,17 +36,19 @@ export function readPasswords(
   move: MosquittoImport,
 ): Map<string, string | undefined> {
   const users = new Map<string, string | undefined>();
-  // A plain salt may hold any bytes, so the text is decoded only after the line is split.
-  const text = Buffer.from(readNamedFile(file)).toString("latin1").replace(/^\xef\xbb\xbf/, "");
-  for (const [i, written] of text.split(/\r?\n/).entries()) {
-    if (written.trim() === "" || written.startsWith("#")) continue;
+  // A plain salt may hold any bytes, so the hash is taken from the line before it is decoded.
+  const raw = Buffer.from(readNamedFile(file)).toString("latin1");
+  const decoder = new TextDecoder();
+  for (const [i, written] of raw.split(/\r?\n/).entries()) {
+    const text = decoder.decode(Buffer.from(written, "latin1"));
+    if (text.trim() === "" || text.startsWith("#")) continue;
     const at = { file, line: i + 1, key: "the line", value: "" };
     const fields = written.split(":");
     if (fields.length !== 2) {
       move.note(at, "is not user:hash, so the plugin ignored it, and it is left out");
       continue;
     }
-    const user = Buffer.from(fields[0], "latin1").toString();
+    const [user] = text.split(":");
     const hash = converted(fields[1], hasher);
     const fault = userNameFault(user) ??
       (/^[ #]| $|\ufffd/.test(user)

@@ -17,6 +17,7 @@ import { routesByTable, routesIn, rulesIn, type Settings } from "../../config/se
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { critical, type Problem } from "../../platform/problem.ts";
+import { textOf } from "../../platform/text/file_text.ts";
 import { some } from "../../platform/text/some.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
@@ -56,7 +57,7 @@ export class EditsCopy {
   }
 
   get #applied(): string {
-    return new TextDecoder().decode(this.running.written.sources.get(this.#file));
+    return textOf(this.running.written.sources.get(this.#file));
   }
 
   /** Returns the copy if it waits beside a file with this text. A missing file has none. */

@@ -29,6 +29,7 @@ import { withFiles } from "../../platform/file_timeouts.ts";
 import type { Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { StagedFile } from "../../platform/staged_file.ts";
+import { textOf } from "../../platform/text/file_text.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
 import { lossesIn } from "../dry_run/stored.ts";
 import { tablesToHold } from "./dry_run.ts";
@@ -109,11 +110,12 @@ async function changedFile(
 
   const old = await withFiles((read) => readEdits(file, read))
     .catch(failure(`${file} cannot be read`));
-  const before = isDeepStrictEqual(old, sources.get(file))
-    ? running.written
-    : valid(await load(old), "conflict", ([fault]) =>
-      `${file} was changed by hand, and is invalid: ${fault.placedText}`).settings;
-  const text = new TextDecoder().decode(old);
+  const before = isDeepStrictEqual(old, sources.get(file)) ? running.written : valid(
+    await load(old),
+    "conflict",
+    ([fault]) => `${file} was changed by hand, and is invalid: ${fault.placedText}`,
+  ).settings;
+  const text = textOf(old);
   const encode = (text: string) => new TextEncoder().encode(text);
   let changes: SingleChange[];
   let bytes: Uint8Array;
@@ -123,8 +125,11 @@ async function changedFile(
     checkMemoryFor(old.length + lost.text.length);
     changes = additionsOf(lost);
     for (const each of changes) checkNameIsFree(before, each);
-    const ofCopy = valid(await load(encode(lost.text)), "invalid", ([fault]) =>
-      `the copy does not fit the configuration: ${fault.text}`).settings;
+    const ofCopy = valid(
+      await load(encode(lost.text)),
+      "invalid",
+      ([fault]) => `the copy does not fit the configuration: ${fault.text}`,
+    ).settings;
     bytes = encode(
       await inSlices(withCopy(withoutMark(text), before, withoutMark(lost.text), ofCopy)),
     );

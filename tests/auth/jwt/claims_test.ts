@@ -9,6 +9,7 @@ import { accepted, broker, findings, load } from "../../config/support.ts";
 import { Certified } from "../../support/certificates.ts";
 import { utf8 } from "../support.ts";
 import { type Claims, Signer } from "./issuer.ts";
+import { SAVED } from "../../support/encodings.ts";
 
 const NOW = Date.UTC(2027, 0, 1);
 
@@ -99,8 +100,14 @@ Deno.test("a secret_file of text loses the white space at its end, and one of by
   const { jwt } = accepted(load(broker("auth: {jwt: {secret_file: /s}}"))).auth!;
   const read = (bytes: Uint8Array) => readJwtFiles(jwt!, () => bytes, assert.fail).keys;
   assert.deepEqual(read(utf8("\ufeffsecret \r\n\n")), readSecret(utf8("secret"), "plain"));
+  assert.deepEqual(read(SAVED["UTF-16BE with a mark"]("sécret\r\n")), read(utf8("sécret")));
   const random = Uint8Array.of(0x80, 0x01, 0x0a);
-  assert.deepEqual(read(random), readSecret(random, "plain"));
+  const unmarked = [SAVED["Windows-1252"], SAVED["UTF-16LE"]].map((save) =>
+    save("a long sécret\n")
+  );
+  for (const bytes of [random, ...unmarked]) {
+    assert.deepEqual(read(bytes), readSecret(bytes, "plain"));
+  }
 });
 
 Deno.test("mistakes in broker.auth.jwt and login_sources are reported without the secret", () => {

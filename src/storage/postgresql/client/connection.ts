@@ -8,6 +8,7 @@ import {
 import { looksLikePath } from "../../../config/secrets.ts";
 import { awaitFiles } from "../../../platform/file_timeouts.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
+import { textOf } from "../../../platform/text/file_text.ts";
 import { withoutBlankLines } from "../../../platform/text/secret_text.ts";
 import {
   parameterText,
@@ -432,7 +433,7 @@ export function credentialsOf(url: PostgresqlUrl, file: string | undefined): Ser
 
 function passwordIn(file: string): string {
   try {
-    return withoutBlankLines(Deno.readTextFileSync(unlessLocked(file)));
+    return withoutBlankLines(textOf(Deno.readFileSync(unlessLocked(file))));
   } catch (error) {
     if (looksLikePath(file) || !(error instanceof Deno.errors.NotFound)) throw error;
     throw new Error("the password file is not there; name a file that holds the password");
