@@ -7,7 +7,6 @@ import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { expectNoDamage } from "../support/damage_reports.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
-import { alternateDefaults } from "../support/defaults.ts";
 import { seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
 import { ExactlyOncePublisher, Subscriber, type Zeal } from "./exchanges.ts";
@@ -70,7 +69,6 @@ Deno.test("D8.10 acknowledged broadcasts reach every durable subscriber over kil
         acknowledged.push(publisher.payload(i));
       }
     }
-    alternateDefaults(broker, round);
     await broker.startAgain();
     expectNoDamage(broker.lines);
   }

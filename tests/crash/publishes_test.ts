@@ -6,7 +6,6 @@ import assert from "node:assert/strict";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
 import { expectNoDamage } from "../support/damage_reports.ts";
-import { alternateDefaults } from "../support/defaults.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
 import { DurableReader, type Manner } from "./durable_reader.ts";
@@ -89,7 +88,6 @@ Deno.test("X3 X17 every acknowledged publish survives kill -9, once, in order, a
     reader.close();
 
     broker.configure(configuration(random));
-    alternateDefaults(broker, round);
     if (round % INTERRUPTED_EVERY === 0) {
       broker.launch();
       await sleep(random.below(LONGEST_INTERRUPTED_START_MS));

@@ -60,7 +60,7 @@ export interface Subscription {
   sure: boolean;
   /** By channel that it reaches: from which offset on every matching record is owed. */
   readonly from: Map<string, number>;
-  /** With `skip_per_filter`: its Retain Handling 2 refused the records below this offset. */
+  /** Its Retain Handling 2 refused the records below this offset. */
   skippedBelow: number;
   /** What it replaces once it is granted. */
   before: Subscription | undefined;
@@ -85,7 +85,7 @@ export interface Consumer {
   last: number;
   /** The same for each topic. */
   readonly lastOf: Map<string, number>;
-  /** Absent without `replay_added_filters`. */
+  /** Absent if a delivery came before any SUBACK for the channel. */
   beginning: Beginning | undefined;
   /** An added filter may bring the records below this after later ones of other topics. */
   replaysBelow: number;

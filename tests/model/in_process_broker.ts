@@ -19,7 +19,6 @@ import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { ForgetfulDirectory } from "../storage/snapshot/forgetful_directory.ts";
 import { assemble, loadOptions } from "../support/assembly.ts";
-import type { Defaults } from "../support/defaults.ts";
 import { LastLines } from "./last_lines.ts";
 import { LifeTime } from "./life_time.ts";
 import { Pipe } from "./pipe.ts";
@@ -36,6 +35,10 @@ const MOST_START_MS = 30_000;
 /** Turns of a start or a stop before this process waits for the machine rather than spins. */
 const EAGER_TURNS = 2_000;
 
+/** The ways of `store_after` on which a message is sent before any write. */
+export const EARLY_WAYS = ["direct", "stored_late"] as const;
+export type Way = typeof EARLY_WAYS[number];
+
 /** Files that need not survive this machine: a memory disk where there is one. */
 function parentDirectory(): string {
   try {
@@ -48,17 +51,16 @@ function parentDirectory(): string {
   return run;
 }
 
-const configurations = new Map<string, Configuration>();
+const configurations = new Map<StorageKind, Configuration>();
 
-function configurationOf(storage: StorageKind, defaults: Defaults): Configuration {
-  const key = `${storage} ${defaults}`;
-  let configuration = configurations.get(key);
+function configurationOf(storage: StorageKind): Configuration {
+  let configuration = configurations.get(storage);
   if (configuration === undefined) {
     const place = { directory: "/", port: 1, database: "/model.db" };
     // The spawned broker runs without this key, so the model sees both.
     const broker = "retained: {qos0_commit_interval: 30s}";
-    configuration = loadOptions({ defaults, provider: storage, broker, ...CONFIGURATION }, place);
-    configurations.set(key, configuration);
+    configuration = loadOptions({ provider: storage, broker, ...CONFIGURATION }, place);
+    configurations.set(storage, configuration);
   }
   return configuration;
 }
@@ -69,8 +71,6 @@ function turn(): Promise<void> {
 
 export interface InProcessOptions {
   readonly configuration?: Configuration;
-  /** Counts only without `configuration`. */
-  readonly defaults?: Defaults;
   /** With an ACL, a client is the user whom its CONNECT names. */
   readonly acl?: Acl;
   readonly intercept?: Interceptor;
@@ -88,6 +88,8 @@ export class InProcessBroker implements TestBroker {
   readonly slackMs = 0;
   readonly deafness = true;
   readonly log = new LastLines();
+  /** Those of each life. */
+  readonly #counters: Counters[] = [];
   readonly #directory = Deno.makeTempDirSync({ dir: parentDirectory(), prefix: "saguin-model-" });
   readonly #snapshots = new ForgetfulDirectory(this.#directory);
   #configuration: Configuration;
@@ -106,7 +108,7 @@ export class InProcessBroker implements TestBroker {
     private readonly storage: StorageKind,
     private readonly options: InProcessOptions,
   ) {
-    this.#configuration = options.configuration ?? configurationOf(storage, options.defaults);
+    this.#configuration = options.configuration ?? configurationOf(storage);
     this.#acl = options.acl;
   }
 
@@ -126,6 +128,11 @@ export class InProcessBroker implements TestBroker {
   /** The core of the present life. */
   get core(): Broker {
     return this.#life.broker;
+  }
+
+  /** How many publishes took this way of `store_after`, in all lives. */
+  took(way: Way): number {
+    return this.#counters.reduce((sum, { storeAfter }) => sum + storeAfter.get(way), 0);
   }
 
   /** As a reload. Later lives start with it too. */
@@ -192,6 +199,7 @@ export class InProcessBroker implements TestBroker {
       },
       counters: new Counters(),
     };
+    this.#counters.push(outside.counters);
     const providers = new Map([["store", provider]]);
     const access = new AccessControl(this.#configuration, this.#acl);
     const { broker, rules } = await this.#drive(
@@ -281,6 +289,12 @@ export class InProcessBroker implements TestBroker {
     await this.settle();
     while (time.fireNext(end)) await this.settle();
     time.ms = end;
+  }
+
+  async passStoreAfter(): Promise<void> {
+    const { waiting } = this.core.publisher.direct;
+    if (waiting.bytes > 0) await this.settle();
+    if (waiting.bytes > 0) await this.pass(this.#configuration.session.storeAfterMs!);
   }
 
   /** Moves the clock and fires its timers, but gives the broker no turn to finish what they begin. */

@@ -67,9 +67,8 @@ export class Model {
   readonly working: Working;
   #events = 0;
 
-  /** @param hasDefaults whether the broker has the line `defaults: 2027` */
-  constructor(private readonly slackMs: number, private readonly hasDefaults: boolean) {
-    this.reading = new Reading(slackMs, hasDefaults);
+  constructor(private readonly slackMs: number) {
+    this.reading = new Reading(slackMs);
     this.casting = new Casting(slackMs);
     this.working = new Working(slackMs);
   }
@@ -86,7 +85,7 @@ export class Model {
     const expected = this.#expected(old, asked, now);
     if (present !== expected && expected !== undefined) {
       const who = `Session Present ${present ? 1 : 0} for ${asked.client}`;
-      if (present) throw new Broken(this.#passed(old) ? "1" : "17", who);
+      if (present) throw new Broken("17", who);
       throw new Broken(old!.disturbed && !old!.restarted ? "17" : "18", who);
     }
     const away = old?.connection === undefined;
@@ -97,9 +96,6 @@ export class Model {
       ? 0
       : MAX_EXPIRY;
     const session = present ? old! : this.#fresh(asked, old, away);
-    if (!this.hasDefaults && !present && !asked.clean && old !== undefined && old.expiry > 0) {
-      this.reading.inherited(this.facts, old, session);
-    }
     session.level = asked.level;
     session.expiry = granted;
     session.expiryAtLeast = granted;
@@ -126,24 +122,8 @@ export class Model {
       if (now - awayAtLatest > expiry * 1_000 + EXPIRY_SLACK_MS) return false;
       if (now - awayAt > expiryAtLeast * 1_000 - EXPIRY_SLACK_MS) return undefined;
     }
-    // With `resume_at_floor`, retention ends no session.
-    if (this.hasDefaults) return true;
-    if (this.#passed(old)) return false;
-    for (const [channel, { base }] of old.consumers) {
-      if ((this.facts.floors.get(channel) ?? 1) > base) return undefined;
-    }
+    // Retention ends no session.
     return true;
-  }
-
-  /** The floor passed one of its positions for certain. */
-  #passed(session: SessionFacts | undefined): boolean {
-    if (session === undefined) return false;
-    for (const [channel, { doubtful }] of session.consumers) {
-      if (doubtful) continue;
-      const floor = this.facts.floors.get(channel) ?? 1;
-      if (this.reading.highestPosition(this.facts, session, channel) < floor) return true;
-    }
-    return false;
   }
 
   #fresh(asked: Asked, old: SessionFacts | undefined, away: boolean): SessionFacts {
@@ -265,7 +245,7 @@ export class Model {
     // Replaced by its like: what it was owed until then it is owed still.
     const like = before?.sure === true && before.qos === qos;
     const since = like ? before.since : this.#event();
-    const skips = this.hasDefaults && before === undefined && handling === 2 && session.level === 5;
+    const skips = before === undefined && handling === 2 && session.level === 5;
     const skippedBelow = skips
       ? this.facts.nexts.get(channelsOf(filter)[0]) ?? 0
       : before?.sure === true

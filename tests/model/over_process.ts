@@ -1,5 +1,4 @@
 import type { BrokerOptions } from "../support/broker_process.ts";
-import { defaultsOf } from "../support/defaults.ts";
 import { Random } from "../support/random.ts";
 import { SpawnedBroker } from "./spawned_broker.ts";
 import { Runner } from "./runner.ts";
@@ -19,9 +18,8 @@ export async function runOverProcess(
   storage: StorageKind,
   config: BrokerOptions = {},
 ): Promise<void> {
-  const defaults = defaultsOf(seed);
-  const schedule = { ...untrimmed(draw(new Random(seed), storage, STEPS)), defaults };
-  await using testBroker = await SpawnedBroker.open(storage, { ...config, defaults });
+  const schedule = untrimmed(draw(new Random(seed), storage, STEPS));
+  await using testBroker = await SpawnedBroker.open(storage, config);
   const failure = await Runner.run(testBroker, schedule);
   if (failure === undefined) return;
   throw new Error(

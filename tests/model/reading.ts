@@ -38,8 +38,7 @@ export function channelsOf(filter: string): string[] {
 export class Reading {
   readonly #added: AddedFilters;
 
-  /** @param hasDefaults whether `replay_added_filters`, `skip_per_filter` and `resume_at_floor` are on */
-  constructor(private readonly slackMs: number, private readonly hasDefaults: boolean) {
+  constructor(private readonly slackMs: number) {
     this.#added = new AddedFilters(slackMs);
   }
 
@@ -59,34 +58,19 @@ export class Reading {
       const floor = facts.floors.get(channel) ?? 1;
       const consumer = session.consumers.get(channel);
       if (consumer === undefined) {
-        const beginning = this.hasDefaults ? this.#added.begin(floor, now) : undefined;
+        const beginning = this.#added.begin(floor, now);
         session.consumers.set(channel, { ...newConsumer(floor, Infinity), beginning });
         // Infinity is replaced by the next offset once everything has come to rest.
         subscription.from.set(channel, skips ? Infinity : floor);
         continue;
       }
       if (!subscription.from.has(channel)) {
-        if (this.hasDefaults) this.#noteOvertaken(facts, session, channel, consumer);
-        const from = this.hasDefaults
-          ? this.#adds(session, subscription, channel, skips, now)
-          : this.#resumes(session, filter, channel, consumer);
+        this.#noteOvertaken(facts, session, channel, consumer);
+        const from = this.#adds(session, subscription, channel, skips, now);
         subscription.from.set(channel, from);
       }
-      if (skips && !this.hasDefaults) this.#fromNow(session, channel, consumer, now);
       consumer.readTo = Infinity;
       consumer.doubtful = false;
-    }
-  }
-
-  /**
-   * A new session in place of one that the floor ended, maybe: positions which the floor did not
-   * pass go on, from where nobody is told.
-   */
-  inherited(facts: Facts, old: SessionFacts, session: SessionFacts): void {
-    for (const [channel, { had }] of old.consumers) {
-      const floor = facts.floors.get(channel) ?? 1;
-      if (this.highestPosition(facts, old, channel) < floor) continue;
-      session.consumers.set(channel, { ...newConsumer(1, Infinity), had, doubtful: true });
     }
   }
 
@@ -99,7 +83,7 @@ export class Reading {
     return consumer.readTo;
   }
 
-  /** Returns where a new filter begins with `replay_added_filters` and `skip_per_filter`. */
+  /** Returns where a new filter begins. */
   #adds(
     session: SessionFacts,
     subscription: Subscription,
@@ -132,18 +116,6 @@ export class Reading {
         consumer.overtaken.add(offset);
       }
     }
-  }
-
-  /** Retain Handling 2 on a position: as a seek to the end. */
-  #fromNow(session: SessionFacts, channel: string, consumer: Consumer, now: number): void {
-    for (const { from } of session.subscriptions.values()) {
-      if (from.has(channel)) from.set(channel, Infinity);
-    }
-    // The position waited for what was on the wire, and is stored with the new one.
-    for (const ack of consumer.acked.values()) if (ack.state === "sure") ack.at = now;
-    for (const offset of consumer.inFlight) consumer.acked.set(offset, { state: "maybe", at: 0 });
-    consumer.inFlight.clear();
-    consumer.epoch++;
   }
 
   delivered(
@@ -270,7 +242,7 @@ export class Reading {
     }
     consumer.inFlight.clear();
     this.#forgetBeginning(session, channel, consumer);
-    if (this.hasDefaults) consumer.replaysBelow = Infinity;
+    consumer.replaysBelow = Infinity;
     consumer.doubtful = true;
     consumer.base = 1;
     consumer.readTo = Infinity;
@@ -281,7 +253,7 @@ export class Reading {
 
   /** A seek outranks both the first 30 seconds and Retain Handling 2. */
   #forgetBeginning(session: SessionFacts, channel: string, consumer: Consumer): void {
-    if (this.hasDefaults) consumer.beginning = this.#added.unknown();
+    consumer.beginning = this.#added.unknown();
     for (const subscription of filtersOf(session, channel)) subscription.skippedBelow = 0;
   }
 
@@ -317,14 +289,14 @@ export class Reading {
     }
   }
 
-  /** Only `resume_at_floor` names a gap. It must do so if retention took an owed record meanwhile. */
+  /** A CONNACK must name a gap if retention took an owed record meanwhile. */
   toldOfGaps(facts: Facts, session: SessionFacts, named: readonly string[]): void {
     for (const channel of named) {
       const base = session.consumers.get(channel)?.base ?? Infinity;
-      if (this.hasDefaults && base < (facts.floors.get(channel) ?? 1)) continue;
+      if (base < (facts.floors.get(channel) ?? 1)) continue;
       throw new Broken("1", `${session.client} was told of a gap in ${channel}, and has none`);
     }
-    if (!this.hasDefaults || session.connection !== undefined) return;
+    if (session.connection !== undefined) return;
     for (const [channel, { floorMet, had, doubtful }] of session.consumers) {
       if (doubtful || named.includes(channel)) continue;
       for (let offset = floorMet; offset < (facts.floors.get(channel) ?? 1); offset++) {
@@ -335,7 +307,6 @@ export class Reading {
   }
 
   connected(facts: Facts, session: SessionFacts, now: number): void {
-    if (!this.hasDefaults) return;
     for (const [channel, consumer] of session.consumers) {
       consumer.floorMet = facts.floors.get(channel) ?? 1;
       if (consumer.beginning !== undefined) this.#added.connected(consumer.beginning, now);
@@ -368,17 +339,6 @@ export class Reading {
       consumer.lastOf.clear();
       if (!graceful && consumer.beginning !== undefined) this.#added.killed(consumer.beginning);
     }
-  }
-
-  /** A position that the broker has for certain, and that is not above this; undefined: none. */
-  highestPosition(facts: Facts, session: SessionFacts, channel: string): number {
-    const consumer = session.consumers.get(channel)!;
-    let highest = Math.min(consumer.readTo, lowestOf(consumer.inFlight));
-    for (const record of facts.records.get(channel)?.keys() ?? []) {
-      if (record >= highest || record < consumer.floorMet || consumer.acked.has(record)) continue;
-      if (this.#owes(facts, session, channel, record)) highest = record;
-    }
-    return highest;
   }
 
   /** The broker went back to what it had before: its floors say nothing of what is suspected. */

@@ -47,9 +47,8 @@ export class Runner {
   private constructor(
     private readonly testBroker: TestBroker,
     private readonly storage: Schedule["storage"],
-    defaults: Schedule["defaults"],
   ) {
-    this.model = new Model(testBroker.slackMs, defaults !== undefined);
+    this.model = new Model(testBroker.slackMs);
     const now = () => testBroker.now;
     this.hearing = new Hearing(this.model, now);
     this.model.casting.parting = (client) =>
@@ -60,7 +59,7 @@ export class Runner {
 
   /** What was broken; undefined when all was kept. */
   static async run(testBroker: TestBroker, schedule: Schedule): Promise<Failure | undefined> {
-    const runner = new Runner(testBroker, schedule.storage, schedule.defaults);
+    const runner = new Runner(testBroker, schedule.storage);
     let step = 0;
     try {
       await runner.#watch();

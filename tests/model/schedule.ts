@@ -2,7 +2,6 @@
  * What a schedule is: steps that clients take and accidents that befall the broker, as plain JSON. Every
  * choice is in the step itself, so that steps can be left out without changing what the others do.
  */
-import type { Defaults } from "../support/defaults.ts";
 import type { Random } from "../support/random.ts";
 
 export type StorageKind = "sqlite" | "memory";
@@ -94,7 +93,6 @@ export type Step = Action & {
 
 export interface Schedule {
   readonly storage: StorageKind;
-  readonly defaults?: Defaults;
   readonly steps: readonly Step[];
 }
 
@@ -135,10 +133,21 @@ const TOPICS = [
 ] as const;
 
 /** What a schedule dwells on: one seed exercises a corner, all seeds together everything. */
-const FOCUSES: readonly {
+interface Focus {
   readonly topics: readonly string[];
   readonly filters: readonly string[];
-}[] = [
+  /** How often all clients acknowledge everything right after a publish. */
+  readonly promptness?: number;
+}
+
+/** The traffic that `store_after` delivers before any write. */
+export const PROMPT_BROADCASTS: Focus = {
+  topics: ["cast/x", "cast/y"],
+  filters: ["cast/#", "cast/x"],
+  promptness: 0.6,
+};
+
+const FOCUSES: readonly Focus[] = [
   { topics: TOPICS, filters: FILTERS },
   { topics: ["log/a", "log/b", "trail/a"], filters: ["log/#", "log/a", "log/b", "trail/#"] },
   { topics: ["trail/a", "brief/a"], filters: ["trail/#", "brief/#"] },
@@ -218,6 +227,9 @@ export function draw(
             empty: /^(state|kept)\//.test(topic) && random.chance(0.2),
             named: random.chance(0.2),
           });
+        }
+        if (focus.promptness !== undefined && random.chance(focus.promptness)) {
+          for (const client of clients) add({ do: "ack", client, pick: 0, all: true });
         }
         break;
       case "release":

@@ -117,6 +117,11 @@ export class SpawnedBroker implements TestBroker {
     await sleep(Math.min(ms, LONGEST_PASS_MS));
   }
 
+  /** Real time passes by itself. */
+  passStoreAfter(): Promise<void> {
+    return Promise.resolve();
+  }
+
   async crash(): Promise<void> {
     await this.broker.kill();
     await this.#begin();

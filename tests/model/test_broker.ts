@@ -28,6 +28,8 @@ export interface TestBroker {
   /** Lets the broker do all that it can without time passing. */
   settle(): Promise<void>;
   pass(ms: number): Promise<void>;
+  /** Lets `store_after` pass, if a publish waits for a subscriber that does not answer. */
+  passStoreAfter(): Promise<void>;
   /** As `kill -9`, and a start on what is kept, `downMs` later. */
   crash(downMs: number): Promise<void>;
   /** A graceful stop, and a start `downMs` later. */

@@ -1,6 +1,6 @@
 /** Plays histories on a broker in this process, with a moved clock and simulated kills. */
 import * as fc from "fast-check";
-import { InProcessBroker } from "../model/in_process_broker.ts";
+import { EARLY_WAYS, InProcessBroker, type Way } from "../model/in_process_broker.ts";
 import type { StorageKind } from "../model/schedule.ts";
 import { loadOptions } from "../support/assembly.ts";
 import { type History, historyText } from "./histories.ts";
@@ -18,23 +18,25 @@ export async function playInProcess(history: History, provider: StorageKind) {
   const violation = await play.run();
   const report = violation &&
     [violation.message, historyText(history), ...play.trace.slice(-TRACE_LINES)].join("\n");
-  return { rule: violation?.rule, report, demanded: play.demanded };
+  const ways = EARLY_WAYS.map((way) => [way, broker.took(way)] as const);
+  return { rule: violation?.rule, report, demanded: play.demanded, ways };
 }
 
 /**
- * Returns how many messages were demanded for each reason.
+ * Returns how many messages were demanded for each reason, and how many took each way of `store_after`.
  * @throws Error with the smallest history that breaks the same rule as the first one that failed
  */
 export async function checkHistories(
   histories: fc.Arbitrary<History>,
   provider: StorageKind,
   parameters: { seed: number; numRuns: number },
-): Promise<Map<Reason, number>> {
-  const counts = new Map<Reason, number>();
+): Promise<Map<Reason | Way, number>> {
+  const counts = new Map<Reason | Way, number>();
   let smallest: { history: History; rule: string } | undefined;
   const property = fc.asyncProperty(histories, async (history) => {
-    const { rule, demanded } = await playInProcess(history, provider);
+    const { rule, demanded, ways } = await playInProcess(history, provider);
     for (const reason of demanded) counts.set(reason, (counts.get(reason) ?? 0) + 1);
+    for (const [way, count] of ways) counts.set(way, (counts.get(way) ?? 0) + count);
     if (rule === undefined || smallest !== undefined && rule !== smallest.rule) return true;
     smallest = { history, rule };
     return false;

@@ -7,7 +7,6 @@ import { ReaderRules, type Reason, Violation } from "./rules.ts";
 
 /** The channels are named after their `start`. */
 export const OPTIONS = {
-  broker: "session: {replay_added_filters: true, skip_per_filter: true}",
   channels: "floor: {type: append}\ntail: {type: append, start: tail}",
   limits: "max_session_expiry: 24h",
 };
@@ -20,6 +19,8 @@ const PUBLISHER: ReaderOptions = {
 };
 /** A broker in this process that has not answered after so many turns never will. */
 const MOST_TURNS = 5_000;
+/** A publish that is unanswered after so many turns may be waiting for `store_after`. */
+const PATIENT_TURNS = 20;
 /** A publisher has at most so many rounds of topics in flight, to keep the Receive Maximum. */
 const ROUNDS_IN_FLIGHT = 5;
 
@@ -213,7 +214,10 @@ export class Play {
   /** Gives up in the end, so that the caller can say what is wrong. */
   async #until(done: () => boolean): Promise<void> {
     if (this.#simulated) {
-      for (let turns = 0; turns < MOST_TURNS && !done(); turns++) await this.broker.turns(1);
+      for (let turns = 1; turns <= MOST_TURNS && !done(); turns++) {
+        await this.broker.turns(1);
+        if (turns % PATIENT_TURNS === 0 && !done()) await this.broker.passStoreAfter();
+      }
       return;
     }
     const end = performance.now() + ANSWER_MS;

@@ -1,5 +1,6 @@
 /** Random histories of readers, on a channel and on ordinary topics. `rules.ts` says what must hold. */
 import assert from "node:assert/strict";
+import { EARLY_WAYS } from "../model/in_process_broker.ts";
 import { rounds } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
 import { histories } from "./histories.ts";
@@ -18,7 +19,9 @@ for (const [provider, runs] of [["sqlite", 50], ["memory", 30]] as const) {
     const { seed } = seeded(`twin readers on ${provider}`);
     const numRuns = rounds(runs, 5 * runs);
     const counts = await checkHistories(histories, provider, { seed, numRuns });
-    console.log("messages demanded:", Object.fromEntries(counts));
+    console.log("messages by reason and way:", Object.fromEntries(counts));
     assert.deepEqual(REASONS.filter((reason) => !counts.has(reason)), []);
+    // A memory provider writes nothing, so no publish waits there.
+    if (provider === "sqlite") assert.deepEqual(EARLY_WAYS.filter((way) => !counts.get(way)), []);
   });
 }

@@ -15,7 +15,6 @@ import { acl } from "./features/acl.ts";
 import { amqp } from "./features/amqp.ts";
 import { append } from "./features/append.ts";
 import { bridge } from "./features/bridge.ts";
-import { defaults } from "./features/defaults.ts";
 import { gateway } from "./features/gateway.ts";
 import { groups } from "./features/groups.ts";
 import { eventStreams } from "./features/event_streams.ts";
@@ -65,24 +64,21 @@ const LAST_FAULT_CHANCE = 0.3;
 const GATEWAY_CHANCE = 0.4;
 const WAITING_CHANCE = 0.7;
 const STORE_AFTER_CHANCE = 0.5;
-const DEFAULTS_CHANCE = 0.5;
 const HTTP_CHANCE = 0.9;
 
-/** @param withHttp false for an executable that has no HTTP features, waiting rows, `store_after` or `defaults` */
-export function planOf(seed: number, withHttp = true): Plan {
+export function planOf(seed: number): Plan {
   const drawn = drawPlan(seed, FEATURES, FAULTS);
-  const hasHttp = withHttp && randomFor(seed, "http").chance(HTTP_CHANCE);
+  const hasHttp = randomFor(seed, "http").chance(HTTP_CHANCE);
   // The gateway comes by its own draw too. A memory provider could not keep its table.
   const hasGateway = !drawn.faults.includes(snapshots) &&
     randomFor(seed, gateway.name).chance(GATEWAY_CHANCE);
   const added = [...hasHttp ? HTTP_FEATURES : [], ...hasGateway ? [gateway] : []];
-  const waits = withHttp && drawn.features.includes(ingest) &&
+  const waits = drawn.features.includes(ingest) &&
     randomFor(seed, waitingRows.name).chance(WAITING_CHANCE);
   if (waits) added.push(waitingRows);
-  if (withHttp && randomFor(seed, storeAfter.name).chance(STORE_AFTER_CHANCE)) {
+  if (randomFor(seed, storeAfter.name).chance(STORE_AFTER_CHANCE)) {
     added.push(storeAfter);
   }
-  if (withHttp && randomFor(seed, defaults.name).chance(DEFAULTS_CHANCE)) added.push(defaults);
   const plan = { ...drawn, features: [...drawn.features, ...added] };
   // Only PostgreSQL has a lease and only SQLite a file, so their faults come last, by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);

@@ -4,14 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
-import { defaultsOf } from "../../support/defaults.ts";
 import { seeded } from "../../support/random.ts";
 import { serverOfFile } from "../postgresql/support/server.ts";
 import { StrictReader } from "./clients/strict_reader.ts";
 import { kill } from "./faults/kill.ts";
 import { imitatedCut, restore } from "./faults/rollback.ts";
 import { append } from "./features/append.ts";
-import { defaults } from "./features/defaults.ts";
 import { holders, passBlock, readingsOfEachKind } from "./features/holders.ts";
 import { topics } from "./features/topics.ts";
 import type { Database, Fault, Feature } from "./plan.ts";
@@ -22,7 +20,7 @@ const server = await serverOfFile();
 async function balances(name: string, provider: Database, readers: Feature, faults: Fault[]) {
   for (let round = 0; round < CAMPAIGN; round++) {
     const { seed } = seeded(name);
-    const features = [topics, append, readers, ...defaultsOf(seed) ? [defaults] : []];
+    const features = [topics, append, readers];
     console.log(await play({ seed, provider, features, faults }, server));
   }
 }

@@ -2,20 +2,18 @@
  * An acknowledged message arrives, and a denied one does not, whatever features and faults meet.
  *
  * SAGUIN_SEED repeats runs (one seed, or several with commas). SAGUIN_LEDGER_MINUTES runs fresh seeds
- * for so long, and a campaign does that for twenty minutes. SAGUIN_LEDGER_HTTP=no leaves out the HTTP
- * features, waiting rows, `store_after` and `defaults`, which a release may not have.
+ * for so long, and a campaign does that for twenty minutes.
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { serverOfFile } from "../postgresql/support/server.ts";
 import { allHttpMeetings, allPairs, httpMeetingsOf, pairsOf } from "./coverage.ts";
-import { defaults } from "./features/defaults.ts";
 import { gateway } from "./features/gateway.ts";
 import { describePlan } from "./plan.ts";
 import { play } from "./play.ts";
 import { planOf } from "./short_plans.ts";
 
-/** Release 6d4f713 fails the first six as their comments say. The others complete the coverage. */
+/** The first six once found the faults that their comments name. The others complete the coverage. */
 const SEEDS = [
   1755, // A full disk loses acknowledged broadcasts.
   36, // The broker does not start again on a full disk.
@@ -29,7 +27,6 @@ const SEEDS = [
   110979,
 ];
 const MINUTES_IN_CI = 2;
-const WITH_HTTP = Deno.env.get("SAGUIN_LEDGER_HTTP") !== "no";
 
 const server = await serverOfFile();
 
@@ -39,11 +36,11 @@ function numberIn(variable: string, text: string): number {
 }
 
 function title(seed: number): string {
-  return `seed ${seed}: ${describePlan(planOf(seed, WITH_HTTP))}`;
+  return `seed ${seed}: ${describePlan(planOf(seed))}`;
 }
 
 async function playSeed(seed: number): Promise<void> {
-  console.log(await play(planOf(seed, WITH_HTTP), server));
+  console.log(await play(planOf(seed), server));
 }
 
 Deno.test("the fixed seeds bring every fault together with every feature and both databases", () => {
@@ -75,22 +72,9 @@ Deno.test("the fixed seeds bring waiting rows together with every fault that a t
   assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
 });
 
-Deno.test("the fixed seeds bring store_after under dense traffic to restarts and to a full store", () => {
-  const met = new Set(SEEDS.flatMap((seed) => pairsOf(planOf(seed))));
-  const wanted = ["kill", "stop", "full disk", "max_bytes"].map((name) =>
-    `store_after and ${name}`
-  );
-  assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
-});
-
-Deno.test("the fixed seeds meet restarts and a full store both with and without the line defaults", () => {
-  const wanted = ["kill", "stop", "migration", "snapshots", "full disk", "max_bytes"];
-  for (const hasLine of [true, false]) {
-    const met = SEEDS.map((seed) => planOf(seed))
-      .filter(({ features }) => features.includes(defaults) === hasLine)
-      .flatMap(({ faults }) => faults.map(({ name }) => name));
-    assert.deepEqual(wanted.filter((name) => !met.includes(name)), [], "add a seed that has these");
-  }
+Deno.test("the fixed seeds bring a reload that changes store_after", () => {
+  const met = SEEDS.flatMap((seed) => pairsOf(planOf(seed)));
+  assert.ok(met.includes("store_after and reload"), "add a seed that has these");
 });
 
 const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));

@@ -17,8 +17,8 @@ const REPEATED_FAULTS: Readonly<Record<number, readonly number[]>> = {
   2387: [2],
 };
 
-export function planOf(seed: number, withHttp = true): Plan {
-  const plan = wholePlanOf(seed, withHttp);
+export function planOf(seed: number): Plan {
+  const plan = wholePlanOf(seed);
   if (CAMPAIGN > 1) return plan;
   return { ...plan, faults: plan.faults.filter((_, at) => !REPEATED_FAULTS[seed]?.includes(at)) };
 }

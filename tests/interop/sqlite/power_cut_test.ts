@@ -7,7 +7,6 @@ import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { openDatabase } from "../../support/database.ts";
-import { type Defaults, defaultsOf } from "../../support/defaults.ts";
 import { seeded } from "../../support/random.ts";
 import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -15,12 +14,10 @@ import { afterEachWay, withEverybody } from "../ledger/faults/each_way.ts";
 import { checkEndsOnNewest, commandAfterBacklog } from "../ledger/faults/newest.ts";
 import { rollback } from "../ledger/faults/rollback.ts";
 import { append } from "../ledger/features/append.ts";
-import { defaults as defaultsLine } from "../ledger/features/defaults.ts";
 import { holders } from "../ledger/features/holders.ts";
 import { ordinaryDay } from "../ledger/features/ordinary_day.ts";
-import { storeAfter } from "../ledger/features/store_after.ts";
 import { topics } from "../ledger/features/topics.ts";
-import type { Fault } from "../ledger/plan.ts";
+import type { Fault, Feature } from "../ledger/plan.ts";
 import { playOn } from "../ledger/play.ts";
 import type { Run } from "../ledger/run.ts";
 import { copyAtCut, makeImage, mounted } from "./card.ts";
@@ -67,16 +64,17 @@ async function cut(
   acknowledge: "committed" | "synced",
   folder: string,
   loadMs: number,
-  defaults: Defaults,
 ) {
   const start = (database: string) =>
     BrokerProcess.start((place) =>
-      configurationText({ ...place, database }, {
-        defaults,
-        acknowledge,
-        channels: "log: {type: append}",
-        ingest: 'routes: [{filter: "+/reading", table: readings, qos0_commit_interval: 1m}]',
-      })
+      configurationText(
+        { ...place, database },
+        {
+          acknowledge,
+          channels: "log: {type: append}",
+          ingest: 'routes: [{filter: "+/reading", table: readings, qos0_commit_interval: 1m}]',
+        },
+      )
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
   makeImage(image);
@@ -123,19 +121,16 @@ async function cutWaitingRows(
   acknowledge: "committed" | "synced",
   folder: string,
   loadMs: number,
-  defaults: Defaults,
 ) {
   const ingest = "routes: [{filter: plain/#, table: readings, columns: {n: INTEGER}, " +
     "qos0_commit_interval: 2s, rollups: [{table: hourly, values: [n]}]}]";
   const mayLoseMs = 3_000 + MAY_LOSE_MS;
   const start = (database: string) =>
     BrokerProcess.start((place) =>
-      configurationText({ ...place, database }, {
-        defaults,
-        acknowledge,
-        ingest,
-        broker: "retained: {qos0_commit_interval: 2s}",
-      })
+      configurationText(
+        { ...place, database },
+        { acknowledge, ingest, broker: "retained: {qos0_commit_interval: 2s}" },
+      )
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
   makeImage(image);
@@ -175,6 +170,12 @@ async function cutWaitingRows(
   await broker.stop();
   assert.equal((await runToEnd(["--check-storage", card.database])).code, 0);
 }
+
+const withoutStoreAfter: Feature = {
+  name: "no store_after",
+  configure: (run) => run.set("broker.session.store_after", "none"),
+  start: () => Promise.resolve(),
+};
 
 /**
  * Cuts the power three times on the ledger's ordinary day: in a burst while some subscribers have
@@ -223,12 +224,10 @@ async function cutOrdinaryDay(
   // QoS 2 holds only if no step of it is lost.
   const qos = acknowledge === "synced" ? 2 : 1;
   const day = ordinaryDay({ publishQos: qos, subscribeQos: qos });
-  const features = withStoreAfter ? [storeAfter, day] : [day];
-  const hasLine = defaultsOf(seed) !== undefined;
-  if (hasLine) features.push(defaultsLine);
+  const features = withStoreAfter ? [day] : [withoutStoreAfter, day];
   const inBurst = powerCut("power cut in a burst", (run) => run.burst());
   const faults = [
-    withStoreAfter || hasLine ? afterEachWay(inBurst) : inBurst,
+    withStoreAfter ? afterEachWay(inBurst) : inBurst,
     withEverybody(inBurst),
     withEverybody(powerCut("power cut after a command", commandAfterBacklog)),
   ];
@@ -262,7 +261,7 @@ async function cutHeldIds(seed: number, folder: string) {
       card = cards.use(mounted(image = copy));
     };
   });
-  const features = [topics, append, holders, ...defaultsOf(seed) ? [defaultsLine] : []];
+  const features = [topics, append, holders];
   const faults = [powerCut, powerCut];
   console.log(await playOn({ seed, provider: "sqlite", features, faults }, store));
 }
@@ -291,10 +290,7 @@ for (
     { ignore: CAMPAIGN === 1 },
     async () => {
       const random = seeded(`power cut, ${acknowledge}`);
-      let { seed } = random;
-      await inRounds((folder) =>
-        cutOnce(acknowledge, folder, random.below(1_500), defaultsOf(seed++))
-      );
+      await inRounds((folder) => cutOnce(acknowledge, folder, random.below(1_500)));
     },
   );
 }

@@ -29,7 +29,6 @@ export const ingest: Feature = {
       columns: { msg: "INTEGER", value: "REAL" },
       rollups: [{ table: "readings_rollup", every: "1m", by: ["source"], values: ["value"] }],
     };
-    run.set("ingest.include_amqp", true);
     run.set(
       "ingest.routes",
       run.areasOf("broadcast", "append", "latest").map(({ name }, at) => (
