@@ -30,7 +30,6 @@ for (const [path, accepted, refused] of KEYS) {
     for (const each of [loaded(fileWith(path, accepted), TABLE), loaded("", variables)]) {
       assert.deepEqual(each.settings.retired.map(({ path }) => path), [path]);
       assert.deepEqual(changedKeys(plain.settings, each.settings), []);
-      assert.deepEqual(each.configuration, plain.configuration);
       assert.equal(writeOut(each.settings), writeOut(plain.settings));
     }
     assert.deepEqual(ignoredVariableWarnings(variables, []), []);

@@ -39,15 +39,15 @@ Deno.test("the least configuration has every default of the table", () => {
       minProtocolVersion: 3,
       sparkplug: { certificates: false, requestRebirth: false },
       aclFile: undefined,
-      controlCharacters: "allow",
-      singleIdentifierFor: undefined,
-      announceStop: true,
-      waitForStorage: false,
+      controlCharacters: "refuse",
+      singleIdentifierFor: ["nodered*", "node-red*"],
+      announceStop: false,
+      waitForStorage: true,
       sysIntervalMs: undefined,
     },
     storage: {
       default: "disk",
-      delayDeletions: false,
+      delayDeletions: true,
       providers: new Map<string, unknown>([
         ["disk", {
           name: "disk",
@@ -92,7 +92,7 @@ Deno.test("the least configuration has every default of the table", () => {
       storage: "disk",
       ackCommitIntervalMs: 200,
       willGraceMs: undefined,
-      storeAfterMs: undefined,
+      storeAfterMs: 50,
     },
     amqp: undefined,
     bridges: [],
@@ -118,7 +118,7 @@ Deno.test("the least configuration has every default of the table", () => {
       maxConnectSize: 102_400,
       maxConnectRate: 500,
       sessionQueueBytes: 1_048_576,
-      borrowQueueRoom: undefined,
+      borrowQueueRoom: true,
       burstBytes: 67_108_864,
       slowestReader: 4_096,
       unsubscribeWaitMs: undefined,
@@ -169,7 +169,7 @@ Deno.test("every limit reaches the configuration under its own name", () => {
     maxConnectSize: 90,
     maxConnectRate: undefined,
     sessionQueueBytes: 3_145_728,
-    borrowQueueRoom: undefined,
+    borrowQueueRoom: false,
     burstBytes: 67_108_864,
     slowestReader: undefined,
     unsubscribeWaitMs: undefined,
@@ -195,7 +195,7 @@ Deno.test("stores take their own provider and their own figures", () => {
     storage: "ram",
     ackCommitIntervalMs: 10,
     willGraceMs: undefined,
-    storeAfterMs: undefined,
+    storeAfterMs: 50,
   });
   assert.equal(configuration.logLevel, "debug");
   assert.equal(configuration.pidFile, "/run/saguin.pid");

@@ -38,7 +38,7 @@ Deno.test("a message too large for a row reaches its queues, and the table's pro
   await using server = await open();
   using client = await server.connect();
   await client.declare("camera");
-  await client.call(amqp.queueBind(1, "camera", "amq.topic", "rows.#"), "queue-bind-ok");
+  await client.call(amqp.queueBind(1, "camera", "amq.topic", "rows.#"), "bind-ok");
   for (const body of [LARGE, "small"]) {
     await client.call(amqp.publish(1, "amq.topic", "rows.a", body), "ack");
     assert.equal((await client.get("camera")).text, body);
