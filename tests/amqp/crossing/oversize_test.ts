@@ -41,10 +41,10 @@ Deno.test("a message too large for a row reaches its queues, and the table's pro
   await client.call(amqp.queueBind(1, "camera", "amq.topic", "rows.#"), "bind-ok");
   for (const body of [LARGE, "small"]) {
     await client.call(amqp.publish(1, "amq.topic", "rows.a", body), "ack");
-    assert.equal((await client.get("camera")).text, body);
+    assert.deepEqual(await client.drain("camera"), [body]);
   }
   assert.deepEqual(server.sql("SELECT doc FROM t"), ['{"payload":"small"}']);
-  const { misfits } = await server.answer("tables/t/misfits");
+  const { misfits } = await server.answer("ingest/t/misfits");
   assert.deepEqual(
     misfits.map(({ kind, lost, count, topic }) => ({ kind, lost, count, topic })),
     [{ kind: "too_large_for_row", lost: true, count: 1, topic: "rows/a" }],
