@@ -104,7 +104,7 @@ export class SubscriberLosses {
     const { announced, announcedNames: names } = tally;
     const says = (words: string, whom = "") =>
       `Subscribers have lost acknowledged messages. ${whom}So far: ${words}`;
-    // A note of 0.8.0 has no names for its announcement, which must not be repeated.
+    // A stored note may have no names for its announcement, which must not be repeated.
     const namingText = says(announced, names.length > 0 ? `${theyWereFor(names)}. ` : "");
     yield {
       ...warning(SUBSCRIBER_LOSS, "", says(tally.words)),

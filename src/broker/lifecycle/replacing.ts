@@ -94,9 +94,9 @@ export class Replacing {
    * Waits until the end of the old session is on the disks of the providers that acknowledge after a
    * flush. Its positions there are deleted first, or a later session would go on from them.
    */
-  flush(channels: readonly AppendChannel[]): Promise<unknown> | undefined {
+  flush(): Promise<unknown> | undefined {
     const reader = sessionReader(this.old.clientId);
-    const read = channels.filter(({ provider, store }) =>
+    const read = this.deps.appendChannels.filter(({ provider, store }) =>
       provider.flushes !== undefined && store.hasPosition(reader)
     );
     const flushed = read.length === 0

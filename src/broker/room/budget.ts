@@ -71,7 +71,7 @@ export class RoomBudget {
   }
 
   get lends(): boolean {
-    return this.limits.borrowQueueRoom === true;
+    return this.limits.borrowQueueRoom;
   }
 
   /** True if a session may hold more than is usual. What all hold together is then bounded too. */

@@ -75,8 +75,7 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Like `batches`, without the erased letters that an older release or a kill has left open. It
-   * closes those.
+   * Like `batches`, without the erased letters that are still open, as after a kill. It closes those.
    */
   async *shown(first = 0, last = Infinity): AsyncIterable<readonly StoredRecord[]> {
     const erased: OffsetRange[] = [];
