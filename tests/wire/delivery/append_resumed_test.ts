@@ -9,6 +9,7 @@ import {
   takenAll,
 } from "../../support/clients.ts";
 import { type House, overBoth, property, text } from "../../support/house.ts";
+import { connect } from "./passed_sessions.ts";
 
 const CHANNELS = `
 log:
@@ -47,7 +48,7 @@ overBoth(
 );
 
 overBoth(
-  "I1 retention that passes where a reader began while the broker is down ends its session",
+  "I1 retention that passes where a reader began while the broker is down is reported as a gap",
   { channels: CHANNELS },
   async (house) => {
     const { client } = await durable(house, "r");
@@ -55,9 +56,9 @@ overBoth(
     await written(house, "brief/a", ["unread"]);
     await client.expectPublish("brief/a", "unread");
     await using killed = await house.killed(60_000);
-    const { client: again, present } = await durable(killed, "r");
-    assert.equal(present, false);
-    again.close();
+    using back = await connect(killed, "r");
+    assert.deepEqual([back.present, back.gaps], [true, ["brief"]]);
+    await nothingMore(back.client);
     client.close();
   },
   ["sqlite"],

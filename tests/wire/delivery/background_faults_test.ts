@@ -89,8 +89,8 @@ overBoth(
   },
 );
 
-Deno.test("a new channel warns of the retained values that its retention_period will delete", async () => {
-  await using house = await House.open({ provider: "sqlite" });
+Deno.test("without delay_deletions, a new channel warns of the retained values that it will delete", async () => {
+  await using house = await House.open({ provider: "sqlite", delayDeletions: false });
   using writer = await house.client();
   await published(writer, "values/a", "old", { retain: true });
   house.change({ channels: "values: {type: latest, retention_period: 1m}" });

@@ -7,7 +7,6 @@ import type { WireClient } from "../../support/wire.ts";
 
 const SITE = {
   provider: "memory",
-  broker: "session: {store_after: none}",
   channels: "log: {type: append}",
 };
 
@@ -90,7 +89,7 @@ Deno.test("a device that takes 50 a second gets each PINGRESP within its Keep Al
 
 Deno.test("silent clients leave others an equal part, and its whole window to one that acknowledges", async () => {
   const limits = "session_queue_bytes: 16MiB\nmemory: 64MiB";
-  await using house = await House.open({ ...SITE, defaults: undefined, limits });
+  await using house = await House.open({ ...SITE, limits });
   using open = new DisposableStack();
   const silent = [];
   for (let n = 0; n < 2; n++) {

@@ -8,7 +8,6 @@ import { publishNumbered } from "../../support/numbered.ts";
 const MIB = 1024 * 1024;
 /** Twenty of these fit into 1 MiB. */
 const PICTURE = 50_000;
-const LINE = { broker: "session: {store_after: none}" };
 
 async function absent(house: House, id: string, filter = id): Promise<void> {
   const { client } = await durable(house, id);
@@ -34,7 +33,7 @@ const borrowed = (house: House) => house.broker.context.bursts.room.queueBytes;
 const dropped = (house: House) => house.counters.sessionDeliveriesDropped.get("session_queue_full");
 
 Deno.test("an absent session and share keep the newest 16 MiB, and return the room", async () => {
-  await using house = await House.open({ ...LINE, provider: "memory" });
+  await using house = await House.open({ provider: "memory" });
   await absent(house, "x");
   await absent(house, "member", "$share/g/x");
   await send(house, "x", 400);
@@ -43,10 +42,9 @@ Deno.test("an absent session and share keep the newest 16 MiB, and return the ro
   assert.equal(borrowed(house), 0);
 });
 
-Deno.test("nothing is borrowed without the line, or with a written limit", async () => {
-  const written = ["session_queue_bytes: 1MiB", "borrow_queue_room: false"];
-  for (const options of [{}, ...written.map((limits) => ({ ...LINE, limits }))]) {
-    await using house = await House.open({ ...options, provider: "memory" });
+Deno.test("nothing is borrowed with a written limit, or with borrow_queue_room: false", async () => {
+  for (const limits of ["session_queue_bytes: 1MiB", "borrow_queue_room: false"]) {
+    await using house = await House.open({ limits, provider: "memory" });
     await absent(house, "x");
     await send(house, "x", 30);
     await gets(house, "x", 10, 30);
@@ -54,7 +52,7 @@ Deno.test("nothing is borrowed without the line, or with a written limit", async
 });
 
 Deno.test("a stalled reader's burst moves into borrowed room", async () => {
-  await using house = await House.open({ ...LINE, provider: "memory" });
+  await using house = await House.open({ provider: "memory" });
   for (const [n, filter] of ["x0", "x1", "$share/g/x2", "$share/g/x3"].entries()) {
     using client = (await durable(house, filter, {
       expiry: n % 2 * 60,
@@ -73,7 +71,7 @@ Deno.test("a stalled reader's burst moves into borrowed room", async () => {
 });
 
 Deno.test("the largest borrower loses first, and an ended session returns its room", async () => {
-  await using house = await House.open({ ...LINE, provider: "memory", limits: "memory: 32MiB" });
+  await using house = await House.open({ provider: "memory", limits: "memory: 32MiB" });
   for (const id of ["large", "early", "late"]) await absent(house, id);
   await send(house, "early", 40);
   await send(house, "large", 150);
@@ -85,7 +83,6 @@ Deno.test("the largest borrower loses first, and an ended session returns its ro
 });
 
 overBoth("at max_bytes, borrowed room costs no other session a message, and no channel its room", {
-  ...LINE,
   snapshots: true,
   providerKeys: "max_bytes: 16MiB",
   channels: "log: {type: append}",
@@ -105,7 +102,7 @@ overBoth("at max_bytes, borrowed room costs no other session a message, and no c
 });
 
 Deno.test("abandoned queues that grow after each of many restarts evict nothing", async () => {
-  await using house = await House.open({ ...LINE, providerKeys: "max_bytes: 16MiB" });
+  await using house = await House.open({ providerKeys: "max_bytes: 16MiB" });
   for (const id of ["valve", "a"]) await absent(house, id);
   await absent(house, "member", "$share/g/b");
   await house.time.pass(1_000);
@@ -121,7 +118,6 @@ Deno.test("abandoned queues that grow after each of many restarts evict nothing"
 for (const filter of ["x", "$share/g/x"]) {
   Deno.test(`a restored burst of ${filter} that just fits the budget outlasts other traffic`, async () => {
     await using house = await House.open({
-      ...LINE,
       providerKeys: "max_bytes: 16MiB",
       channels: "log: {type: append}",
     });
@@ -136,7 +132,7 @@ for (const filter of ["x", "$share/g/x"]) {
 }
 
 Deno.test("borrowed room outlasts a stop and a kill", async () => {
-  await using house = await House.open(LINE);
+  await using house = await House.open();
   await absent(house, "x");
   await absent(house, "member", "$share/g/x");
   await house.time.pass(1);
@@ -153,7 +149,7 @@ Deno.test("borrowed room outlasts a stop and a kill", async () => {
 });
 
 Deno.test("a restored burst that is larger than the budget arrives whole", async () => {
-  await using house = await House.open({ ...LINE, providerKeys: "max_bytes: 16MiB" });
+  await using house = await House.open({ providerKeys: "max_bytes: 16MiB" });
   using lagging = (await durable(house, "x", { properties: { receiveMaximum: 1 } })).client;
   await subscribed(lagging, "x");
   await send(house, "x", 100);
@@ -165,7 +161,7 @@ Deno.test("a restored burst that is larger than the budget arrives whole", async
 });
 
 Deno.test("what an abandoned queue gathers after a start evicts nothing at max_bytes", async () => {
-  for (const options of [LINE, {}]) {
+  for (const options of [{}, { limits: "borrow_queue_room: false" }]) {
     await using before = await House.open({ ...options, providerKeys: "max_bytes: 8MiB" });
     for (const id of ["valve", "x"]) await absent(before, id);
     await send(before, "valve", 10, 10);
@@ -182,7 +178,7 @@ Deno.test("what an abandoned queue gathers after a start evicts nothing at max_b
 
 Deno.test("a shortage of memory recalls only the room that takes memory", async () => {
   for (const [provider, first] of [["sqlite", 0], ["memory", 29]] as const) {
-    await using house = await House.open({ ...LINE, provider, limits: "memory: 32MiB" });
+    await using house = await House.open({ provider, limits: "memory: 32MiB" });
     await absent(house, "x");
     await send(house, "x", 60);
     Object.defineProperty(memory, "slowing", { value: true, configurable: true });

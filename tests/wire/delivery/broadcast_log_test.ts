@@ -108,14 +108,19 @@ overBoth(
   ) => {
     const { client } = await durable(house, "a");
     await subscribed(client, "t/#");
+    // With an absent session, no message is sent before it is stored.
+    const { client: absent } = await durable(house, "b");
+    await subscribed(absent, "t/#");
+    await absent.disconnect();
+    await house.away("b");
     using live = await house.client({ clientId: "l" });
     await subscribed(live, "t/#");
     using writer = await house.client({ clientId: "w" });
     house.faults.refuse("submit", "full", 1);
-    await published(writer, "t/x", "lost to the durable one");
-    await taken(live, "t/x", "lost to the durable one");
+    await published(writer, "t/x", "lost to the durable ones");
+    await taken(live, "t/x", "lost to the durable ones");
     await nothingMore(client);
-    assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 1);
+    assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 2);
     const warning =
       "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
     assert.equal(house.lines(warning).length, 1);
@@ -139,7 +144,7 @@ overBoth(
 overBoth(
   "a message is not kept for a session or a group that ended while it was being stored",
   {},
-  async (house) => {
+  async (house, provider) => {
     for (const filter of ["t", "$share/g/t"]) {
       const { client } = await durable(house, "reader");
       await subscribed(client, filter);
@@ -147,6 +152,8 @@ overBoth(
       const gate = house.faults.hold("submit");
       await writer.publish({ topic: "t", payload: "x", qos: 1, packetId: 1 });
       await until("the publish to reach its store", () => gate.waiting === 1);
+      // `store_after` has sent this one before its write.
+      if (provider === "sqlite" && filter === "t") await client.expectPublish("t", "x");
       using successor = await house.client({ clientId: "reader" });
       await client.expectClose(0x8e);
       gate.open();

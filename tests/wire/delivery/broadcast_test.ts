@@ -116,6 +116,11 @@ rules(
       if (provider === "memory") return;
       const { client } = await durable(house, "d8.6");
       await subscribed(client, "d8.6/#");
+      // With an absent session, no message is sent before it is stored.
+      const { client: absent } = await durable(house, "d8.6a");
+      await subscribed(absent, "d8.6/#");
+      await absent.disconnect();
+      await house.away("d8.6a");
       using writer = await house.client({ clientId: "d8.6w" });
       const change = house.faults.hold("sessions.change");
       const submit = house.faults.hold("submit");

@@ -309,17 +309,20 @@ overBoth(
 );
 
 overBoth(
-  "a reader whose unanswered QoS 2 record was removed gets Session Present 0",
+  "a reader whose unanswered QoS 2 record was removed is released from it, and goes on",
   CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1", "2");
-    await new Receiver().read(client, 2, nothing);
+    const receiver = new Receiver();
+    await receiver.read(client, 2, nothing);
     await [...house.providers.values()][0].append("events").removeMany([1]);
     await house.restart();
-    const { client: again, present } = await durable(house, "reader");
-    assert.equal(present, false);
-    again.close();
+    await write(house, "events/x", "3");
+    using again = await reader(house);
+    await receiver.readUntil(again, "events/x 3");
+    await nothingMore(again);
+    assert.deepEqual(receiver.of("events/x"), ["1", "2", "3"]);
   },
 );
 

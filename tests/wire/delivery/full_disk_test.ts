@@ -15,11 +15,13 @@ import { House, overBoth, property } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 const SESSION_WRITES = ["sessions.begin", "sessions.save", "sessions.change", "sessions.end"];
+/** A durable publisher then gets a code. `unanswered_test.ts` has the default, where it waits. */
+const REFUSING = { mqtt: "wait_for_storage: false" };
 
 overBoth(
   "D8.20 a full disk refuses what a session or a group is owed, whether it is away or not",
   { channels: "state: {type: latest}" },
-  async (house) => {
+  async (house, provider) => {
     const { client: away } = await durable(house, "away");
     await subscribed(away, "away/#");
     await left(away);
@@ -35,13 +37,15 @@ overBoth(
         await writer.expectPuback(1, 0x97);
       }
     }
+    // `store_after` sends this one before the write that fails.
+    if (provider === "sqlite") await here.expectPublish("here/x", "no");
     await nothingMore(here);
     assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full") ?? 0, 0);
     here.close();
   },
 );
 
-overBoth("D8.20 a QoS 2 publish stays held while the disk is full", {}, async (house) => {
+overBoth("D8.20 a QoS 2 publish stays held while the disk is full", REFUSING, async (house) => {
   const { client: reader } = await durable(house, "reader");
   await subscribed(reader, "t", 2);
   const { client: writer } = await durable(house, "w");
@@ -192,7 +196,7 @@ async function releaseWithSpace(house: House, reasonCode = 0): Promise<void> {
   await writer.expectPubcomp(1, reasonCode);
 }
 
-const ONE_MINUTE = { broker: "qos2: {expires_after: 1m}" };
+const ONE_MINUTE = { ...REFUSING, broker: "qos2: {expires_after: 1m}" };
 
 overBoth("D8.20 a hold does not expire while its PUBREL is retried", ONE_MINUTE, async (house) => {
   using reader = await house.client({ clientId: "r", keepAlive: 0 });
@@ -292,6 +296,7 @@ for (const channel of ["state", "events"]) {
 
 Deno.test("D8.20 a retried PUBREL writes its row to another provider once", async () => {
   await using house = await House.open({
+    ...REFUSING,
     provider: "memory",
     otherProviders: ({ database }) => `tables: {type: sqlite, file_path: ${database}}`,
     ingest: "storage: tables\nroutes: ['t:readings']",

@@ -4,6 +4,7 @@ import { durable, left, nothingMore, subscribed, taken } from "../../support/cli
 import { gets, member, written } from "../../support/groups.ts";
 import { type House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
+import { connect } from "./passed_sessions.ts";
 
 const OTHERS = Array.from({ length: 40 }, () => "x".repeat(200));
 const GROUP = "$share/g/log/pump";
@@ -53,9 +54,8 @@ for (const limit of ["retention_bytes: 4KiB", "retention_period: 1m"]) {
         using worker = await member(house, "worker", GROUP);
         await gets(worker, "stop");
         assert.equal(log(house).positionsLost, 0);
-        const valve = await durable(house, "valve");
-        valve.client.close();
-        assert.equal(valve.present, false);
+        using valve = await connect(house, "valve");
+        assert.deepEqual([valve.present, valve.gaps], [true, ["log"]]);
       },
     );
   }

@@ -44,10 +44,7 @@ async function passTwo(house: House): Promise<void> {
 }
 
 Deno.test("D11.40 a connection that takes a stalled session over is told of the gap", async () => {
-  await using house = await House.open({
-    channels: CHANNELS,
-    broker: "session: {resume_at_floor: true}",
-  });
+  await using house = await House.open({ channels: CHANNELS });
   using stalled = await connect(house, "reader", { properties: { receiveMaximum: 1 } });
   await subscribed(stalled.client, "log/a");
   await passTwo(house);
@@ -78,27 +75,4 @@ Deno.test("D11.40 a failed write or a kill before the CONNACK leaves the gap to 
   assert.deepEqual(after.lines(RESUMED).map(({ fields }) => fields), [
     { client: "reader", channel: "log", position: 1, floor: 3 },
   ]);
-});
-
-Deno.test("without resume_at_floor the session ends, and the log names the key once unless the file does", async () => {
-  for (const broker of [undefined, "session: {resume_at_floor: false}"]) {
-    await using house = await House.open({ channels: CHANNELS, broker });
-    for (const id of "ab") await subscribeAndLeave(house, id, "log/a");
-    await passTwo(house);
-    for (const id of "ab") {
-      using back = await connect(house, id);
-      assert.deepEqual([back.present, back.gaps], [false, []]);
-    }
-    assert.equal(
-      house.lines("retention passed a stored position; the session starts anew").length,
-      2,
-    );
-    const hints = house.lines(
-      "a reader may have missed records because retention ended its session",
-    );
-    assert.deepEqual(
-      hints.map(({ fields }) => fields.remedy),
-      broker === undefined ? ["broker.session.resume_at_floor: true"] : [],
-    );
-  }
 });

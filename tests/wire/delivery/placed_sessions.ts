@@ -116,24 +116,3 @@ export async function checkPlacements(
     });
   }
 }
-
-export async function checkEndOfPlacement(storage: ServerOptions): Promise<void> {
-  await using server = await InProcessServer.start({ ...storage, channels: OTHER });
-  for (const id of ["brief", "reader", "renewed"]) await subscribeAndLeave(server, id, "barn/#");
-  await restart(server, withMeter());
-  await server.time.pass(1_000);
-  await server.publish(["barn/meter/power", "1"]);
-  await returns(server, "reader", ["1"]);
-  using brief = await connect(server, "brief");
-  for (const payload of ["1", "last"]) await brief.client.expectPublish(undefined, payload);
-  await left(brief.client);
-  assert.equal(await server.act("forget-session", { client_id: "renewed" }), 200);
-  await subscribeAndLeave(server, "renewed", "barn/#");
-  await server.publish(["barn/meter/power", "2"]);
-  await retentionEmpties(server);
-  await server.restart();
-  for (const id of ["brief", "reader", "renewed"]) {
-    using back = await connect(server, id);
-    assert.equal(back.present, id === "brief", id);
-  }
-}

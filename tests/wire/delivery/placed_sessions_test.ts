@@ -9,28 +9,19 @@ import {
 } from "../../support/clients.ts";
 import { openDatabase } from "../../support/database.ts";
 import { House, text } from "../../support/house.ts";
-import { until } from "../../support/wait.ts";
-import { connect, expire, subscribeAndLeave } from "./passed_sessions.ts";
-import { checkEndOfPlacement, checkPlacements, OTHER, withMeter } from "./placed_sessions.ts";
+import { connect, subscribeAndLeave } from "./passed_sessions.ts";
+import { checkPlacements, OTHER, withMeter } from "./placed_sessions.ts";
 
-const RULE = "D11.46 an absent subscriber gets a channel's new records, and keeps its session";
-const SOME = ["a restart brings it back", "a restart widens it for one of its former readers"];
-
-Deno.test(`${RULE}, on SQLite`, (test) => checkPlacements(test, () => ({})));
-
-Deno.test(`${RULE}, with defaults: 2027`, (test) =>
-  checkPlacements(test, () => ({ defaults: 2027 }), SOME));
-
-Deno.test("D11.46 a placed session is like any other once it has caught up", () =>
-  checkEndOfPlacement({}));
+Deno.test("D11.46 an absent subscriber gets a channel's new records, and keeps its session, on SQLite", (test) =>
+  checkPlacements(test, () => ({})));
 
 async function publish(house: House, ...messages: (readonly [string, string])[]): Promise<void> {
   using writer = await house.client();
   for (const [topic, payload] of messages) await published(writer, topic, payload);
 }
 
-/** Returns a broker whose start has just brought the channel back to an absent device. */
-async function broughtBack(options = {}): Promise<House> {
+/** Returns a broker whose next start brings the channel back to an absent device. */
+async function beforeReturn(options = {}): Promise<House> {
   const house = await House.open({ ...options, channels: withMeter() });
   await publish(house, ["barn/meter/power", "old"]);
   house.change({ channels: OTHER });
@@ -40,29 +31,28 @@ async function broughtBack(options = {}): Promise<House> {
   await left(client);
   await publish(house, ["barn/valve", "open"]);
   house.change({ channels: withMeter() });
+  return house;
+}
+
+async function broughtBack(options = {}): Promise<House> {
+  const house = await beforeReturn(options);
   await house.restart();
   return house;
 }
 
-async function outlastsRetention(house: House): Promise<void> {
-  await publish(house, ["barn/meter/power", "deleted"]);
-  await expire(house, 70, { meter: 3 });
-  await house.restart();
+/** The device must get exactly what was published since the change, and what its session had. */
+async function getsNewRecord(house: House): Promise<void> {
   using back = await connect(house, "valve");
-  assert.deepEqual([back.present, back.gaps], [true, ["meter"]]);
-  await taken(back.client, "barn/valve", "open");
+  assert.deepEqual((await takenAll(back.client, 2)).map(text).sort(), ["new", "open"]);
   await nothingMore(back.client);
 }
 
-Deno.test("D11.46 a kill right after the start keeps the placement", async () => {
-  await using house = await broughtBack();
-  await using after = await house.killed();
-  await outlastsRetention(after);
-});
-
 Deno.test("D11.46 snapshots keep the placement", async () => {
   await using house = await broughtBack({ provider: "memory", snapshots: true });
-  await outlastsRetention(house);
+  await publish(house, ["barn/meter/power", "new"]);
+  await house.providers.get("store")!.append("meter").dropPosition("mqtt:valve", "answering");
+  await house.restart(1_000);
+  await getsNewRecord(house);
 });
 
 Deno.test("D11.46 a Will that the start publishes reaches the placed subscriber", async () => {
@@ -81,24 +71,6 @@ Deno.test("D11.46 a Will that the start publishes reaches the placed subscriber"
   await taken(back.client, "barn/meter/state", "gone");
 });
 
-Deno.test("D11.46 a deleted QoS 2 record in flight does not end a placed session", async () => {
-  await using house = await House.open({ channels: OTHER });
-  using device = await connect(house, "valve");
-  await subscribed(device.client, "barn/#", 2);
-  await left(device.client);
-  house.change({ channels: withMeter().replace("1h", "1h, upgrade_qos: true") });
-  await house.restart();
-  await publish(house, ["barn/meter/power", "1"]);
-  using brief = await connect(house, "valve");
-  const { packetId } = await brief.client.expectPublish(undefined, "1");
-  await left(brief.client);
-  await expire(house, 70, { meter: 2 });
-  await house.restart();
-  using back = await connect(house, "valve");
-  assert.deepEqual([back.present, back.gaps], [true, ["meter"]]);
-  await back.client.expectPubrel(packetId);
-});
-
 /** Runs a statement on the file of a stopped broker. */
 async function query(house: House, sql: string) {
   await house.stop();
@@ -110,27 +82,27 @@ async function query(house: House, sql: string) {
   }
 }
 
-for (const [defaults, ofReturned] of [[undefined, 100], [2027, 0]] as const) {
-  Deno.test(`D11.46 a fleet is placed with one note, with defaults: ${defaults}`, async () => {
-    await using house = await House.open({ defaults, channels: OTHER });
-    const notes = async () =>
-      (await query(house, "SELECT 1 FROM latest_values WHERE channel = '$saguin/readers'")).length;
-    const fleet = Array.from({ length: 110 }, (_, i) => `valve${i}`);
-    await Promise.all(fleet.map((id) => subscribeAndLeave(house, id, "barn/#")));
-    house.change({ channels: withMeter() });
-    await house.restart();
-    // The other note has the filters.
-    assert.equal(await notes(), 2);
-    await house.restart(1_000);
-    await publish(house, ["barn/meter/power", "1"]);
-    await Promise.all(fleet.map(async (id) => {
-      const { client } = await connect(house, id);
-      await client.expectPublish(undefined, "1");
-      await left(client);
-    }));
-    assert.equal(await notes(), 2 + ofReturned);
-  });
-}
+const NOTES = "SELECT 1 FROM latest_values WHERE channel = '$saguin/readers'";
+const LOSE_POSITIONS = "DELETE FROM positions WHERE channel = 'meter'";
+
+Deno.test("D11.46 a fleet is placed with one note, which goes once all have returned", async () => {
+  await using house = await House.open({ channels: OTHER });
+  const fleet = Array.from({ length: 20 }, (_, i) => `valve${i}`);
+  await Promise.all(fleet.map((id) => subscribeAndLeave(house, id, "barn/#")));
+  house.change({ channels: withMeter() });
+  await house.restart();
+  await publish(house, ["barn/meter/power", "1"]);
+  await query(house, LOSE_POSITIONS);
+  assert.equal(house.rows(NOTES).length, 1);
+  await house.restart(1_000);
+  await Promise.all(fleet.map(async (id) => {
+    const { client } = await connect(house, id);
+    await taken(client, "barn/meter/power", "1");
+    await left(client);
+  }));
+  await house.restart();
+  assert.deepEqual(house.rows(NOTES), []);
+});
 
 Deno.test("D11.46 a position that was not stored is made up for at the offset of the change", async () => {
   await using house = await broughtBack();
@@ -142,52 +114,104 @@ Deno.test("D11.46 a position that was not stored is made up for at the offset of
   assert.deepEqual((await takenAll(back.client, 3)).map(text).sort(), ["last", "new", "open"]);
 });
 
-Deno.test("D11.46 a session that left by an unset clock keeps its placement", async () => {
+Deno.test("D11.46 positions that storage refuses at two starts are made up for after a kill", async () => {
+  await using house = await beforeReturn();
+  await query(
+    house,
+    `CREATE TRIGGER refuse BEFORE INSERT ON positions WHEN NEW.channel = 'meter'
+     BEGIN SELECT RAISE(ABORT, 'a test refuses the position'); END`,
+  );
+  await house.restart();
+  await publish(house, ["barn/meter/power", "new"]);
+  await using second = await house.killed(1_000);
+  assert.deepEqual(second.rows("SELECT 1 FROM positions WHERE channel = 'meter'"), []);
+  await using third = await second.killed(1_000);
+  await query(third, "DROP TRIGGER refuse");
+  await third.restart();
+  await getsNewRecord(third);
+});
+
+Deno.test("D11.46 an earlier change gives no old record to a session that subscribed after it", async () => {
+  await using house = await broughtBack();
+  await publish(house, ["barn/meter/power", "new"]);
+  house.change({ channels: OTHER });
+  await house.restart(1_000);
+  await subscribeAndLeave(house, "later", "barn/meter/#");
+  house.change({ channels: withMeter() });
+  await house.restart();
+  await publish(house, ["barn/meter/power", "last"]);
+  await query(house, LOSE_POSITIONS);
+  await house.restart(1_000);
+  using later = await connect(house, "later");
+  await taken(later.client, "barn/meter/power", "last");
+  await nothingMore(later.client);
+  using valve = await connect(house, "valve");
+  assert.deepEqual((await takenAll(valve.client, 3)).map(text).sort(), ["last", "new", "open"]);
+});
+
+Deno.test("D11.46 an earlier change gives no old record to a subscriber of other topics", async () => {
   await using house = await House.open({ channels: OTHER });
-  await subscribeAndLeave(house, "valve", "barn/#");
-  await publish(house, ["barn/valve", "open"]);
-  await query(house, "UPDATE sessions SET away_since = 5000000000");
+  await subscribeAndLeave(house, "gas", "barn/meter/gas");
+  await subscribeAndLeave(house, "power", "barn/meter/power");
+  house.change({ channels: withMeter("barn/meter/gas") });
+  await house.restart();
+  await publish(house, ["barn/meter/gas", "1"]);
   house.change({ channels: withMeter() });
   await house.restart(1_000);
-  await publish(house, ["barn/meter/power", "1"]);
+  assert.deepEqual(
+    house.rows("SELECT reader, offset FROM positions WHERE channel = 'meter' ORDER BY reader"),
+    [{ reader: "mqtt:gas", offset: 1 }, { reader: "mqtt:power", offset: 2 }],
+  );
+});
+
+Deno.test("D11.46 a session that left by an unset clock keeps its placement", async () => {
+  await using house = await beforeReturn();
+  await query(house, "UPDATE sessions SET away_since = 5000000000");
   await house.restart(1_000);
-  await outlastsRetention(house);
+  await publish(house, ["barn/meter/power", "new"]);
+  await query(house, LOSE_POSITIONS);
+  await house.restart(1_000);
+  await getsNewRecord(house);
+});
+
+Deno.test("D11.46 a placement by an unset clock holds once the clock is set", async () => {
+  await using house = await beforeReturn();
+  await house.stop();
+  house.time.wall = () => 5_000_000_000n;
+  await house.restart();
+  await publish(house, ["barn/meter/power", "new"]);
+  await query(house, LOSE_POSITIONS);
+  await query(house, "UPDATE sessions SET away_since = 5000000000");
+  delete house.time.wall;
+  await house.restart(1_000);
+  await getsNewRecord(house);
 });
 
 Deno.test("D11.46 a placement follows a clock that is set forward", async () => {
   await using house = await broughtBack();
+  await publish(house, ["barn/meter/power", "new"]);
   const by = 60_000_000_000n;
-  house.broker.channelChanges.followStep({ by });
+  house.broker.placements.followStep({ by });
   await query(house, `UPDATE sessions SET away_since = away_since + ${by}`);
+  await query(house, LOSE_POSITIONS);
   await house.restart(60_000);
-  await outlastsRetention(house);
+  await getsNewRecord(house);
 });
 
-for (const isUpgrade of [false, true]) {
-  const start = isUpgrade ? "an upgrade" : "a restart";
-  Deno.test(`D11.46 ${start} is no change for a channel that keeps nothing over it`, async () => {
-    await using house = await House.open({
-      otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
-      channels: OTHER,
-    });
-    await subscribeAndLeave(house, "placed", "barn/#");
-    house.change({ channels: withMeter().replace("1h", "1h, storage: ram") });
-    await house.restart();
-    await house.time.pass(1_000);
-    await subscribeAndLeave(house, "reader", "barn/#");
-    if (isUpgrade) {
-      await query(house, "DELETE FROM latest_values WHERE channel = '$saguin/readers'");
-    }
-    await house.restart(1_000);
-    await publish(house, ["barn/meter/power", "deleted"]);
-    await house.time.leap(70 * 60_000);
-    await until("retention", async () => {
-      await house.time.pass(1_000);
-      return house.providers.get("ram")!.append("meter").floor() === 2;
-    });
-    using reader = await connect(house, "reader", { level: 4 });
-    assert.equal(reader.present, false);
-    using placed = await connect(house, "placed", { level: 4 });
-    assert.equal(placed.present, !isUpgrade);
+Deno.test("D11.46 a placement beyond the end of a channel that has lost its records skips no new one", async () => {
+  await using house = await House.open({
+    otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
+    channels: withMeter(),
   });
-}
+  await publish(house, ["barn/meter/power", "old"]);
+  house.change({ channels: OTHER });
+  await house.restart();
+  await subscribeAndLeave(house, "valve", "barn/#");
+  await publish(house, ["barn/valve", "open"]);
+  house.change({ channels: withMeter() });
+  await house.restart();
+  house.change({ channels: withMeter().replace("1h", "1h, storage: ram") });
+  await house.restart(1_000);
+  await publish(house, ["barn/meter/power", "new"]);
+  await getsNewRecord(house);
+});

@@ -13,13 +13,13 @@ import {
 } from "../../support/waiting_readers.ts";
 
 const MIB = 1024 * 1024;
-const LINE = { broker: "session: {store_after: none}" };
 const BOUNDED = {
   snapshots: true,
   providerKeys: "max_bytes: 12MiB",
   limits: "max_message_size: 64KiB",
   channels: "log: {type: append}",
 };
+const UNBORROWED = { ...BOUNDED, limits: `${BOUNDED.limits}\nborrow_queue_room: false` };
 const SHARE = "$share/g/x";
 
 /** The causes that `subscriber_loss` names, without their numbers. */
@@ -37,27 +37,29 @@ function usedShare(house: House): number {
   return (bytes - freeBytes) / (12 * MIB);
 }
 
-for (const [filter, line] of [["x", {}], [SHARE, {}], ["x", LINE]]) {
-  const name = `the restored backlog of ${filter}, ${line === LINE ? "with" : "without"} the line,`;
-  overBoth(`D8.70 ${name} yields what a channel needs`, { ...BOUNDED, ...line }, async (house) => {
+for (const [filter, site] of [["x", BOUNDED], [SHARE, BOUNDED], ["x", UNBORROWED]]) {
+  const name = `the restored backlog of ${filter}, ${site === BOUNDED ? "with" : "without"} loans,`;
+  overBoth(`D8.70 ${name} yields what a channel needs`, site, async (house) => {
     await assertRestoredBacklogYields(house, filter, () => house.restart());
     assert.deepEqual([causes(house), house.counters.deliveriesEvicted], [OF_STORAGE, 0]);
   });
 }
 
-for (const line of [{}, LINE]) {
-  const name = `${line === LINE ? "with" : "without"} the line`;
-  overBoth(`D8.70 a restored backlog is whole until evictions are near, ${name}`, {
-    ...BOUNDED,
-    ...line,
-  }, async (house) => {
-    using _reader = await lagging(house, "x");
-    await send(house, "x", 100);
-    await house.restart();
-    await send(house, "log/x", 125);
-    assert.equal(await kept(house, "x", 100), 100);
-    assert.equal(house.broker.context.bursts.room.restored.size, 0);
-  }, ["memory"]);
+for (const site of [BOUNDED, UNBORROWED]) {
+  const name = `${site === BOUNDED ? "with" : "without"} loans`;
+  overBoth(
+    `D8.70 a restored backlog is whole until evictions are near, ${name}`,
+    site,
+    async (house) => {
+      using _reader = await lagging(house, "x");
+      await send(house, "x", 100);
+      await house.restart();
+      await send(house, "log/x", 125);
+      assert.equal(await kept(house, "x", 100), 100);
+      assert.equal(house.broker.context.bursts.room.restored.size, 0);
+    },
+    ["memory"],
+  );
 }
 
 overBoth("D8.70 a large max_message_size cuts a backlog in memory only for a large message", {
@@ -151,7 +153,7 @@ for (const filter of ["+", "$share/g/+"]) {
 
 overBoth(
   "a restored queue that has caught up gets no burst buffer while its reader is away",
-  BOUNDED,
+  UNBORROWED,
   async (house) => {
     using _reader = await lagging(house, "x");
     await send(house, "x", 40);
@@ -166,7 +168,6 @@ overBoth(
 
 overBoth("a restored backlog stays whole when another queue overfills the burst buffer", {
   ...BOUNDED,
-  ...LINE,
   limits: `${BOUNDED.limits}\nburst_bytes: 5MiB`,
 }, async (house) => {
   using _reader = await lagging(house, "x");
@@ -201,10 +202,9 @@ overBoth(
 );
 
 for (const filter of ["x", SHARE]) {
-  const options = { ...BOUNDED, ...LINE };
   overBoth(
     `D8.71 a restored loan of ${filter} is returned before half is used`,
-    options,
+    BOUNDED,
     async (house) => {
       // The reader was connected at an earlier stop, and has not been back.
       using _reader = await lagging(house, "x", filter);
@@ -219,7 +219,7 @@ for (const filter of ["x", SHARE]) {
     ["memory"],
   );
 
-  overBoth(`D8.70 a restored burst of ${filter} is no loan`, options, async (house, provider) => {
+  overBoth(`D8.70 a restored burst of ${filter} is no loan`, BOUNDED, async (house, provider) => {
     using _reader = await lagging(house, "x", filter);
     await send(house, "x", 60);
     await using killed = provider === "sqlite" ? await house.killed(1_000) : undefined;
@@ -232,7 +232,7 @@ for (const filter of ["x", SHARE]) {
 
   overBoth(
     `D8.70 nor is one of ${filter} that went on growing after its reader left`,
-    options,
+    BOUNDED,
     async (house) => {
       const reader = await lagging(house, "x", filter);
       await send(house, "x", 25);
@@ -249,23 +249,27 @@ for (const filter of ["x", SHARE]) {
 }
 
 for (const filter of ["x", SHARE]) {
-  overBoth(`the alert blames max_bytes if it lets ${filter} borrow nothing`, {
-    ...BOUNDED,
-    ...LINE,
-  }, async (house) => {
-    await absent(house, "x", filter);
-    await send(house, "log/x", 130);
-    await send(house, "x", 25);
-    assert.deepEqual(causes(house), OF_STORAGE);
-    const { fields } = house.log.lines.find(({ msg }) => msg.includes("queue is full; its oldest"));
-    assert.deepEqual(
-      [fields.shortage, fields.remedy],
-      ["low_storage", "raise the provider's max_bytes"],
-    );
-  }, ["memory"]);
+  overBoth(
+    `the alert blames max_bytes if it lets ${filter} borrow nothing`,
+    BOUNDED,
+    async (house) => {
+      await absent(house, "x", filter);
+      await send(house, "log/x", 130);
+      await send(house, "x", 25);
+      assert.deepEqual(causes(house), OF_STORAGE);
+      const { fields } = house.log.lines.find(({ msg }) =>
+        msg.includes("queue is full; its oldest")
+      );
+      assert.deepEqual(
+        [fields.shortage, fields.remedy],
+        ["low_storage", "raise the provider's max_bytes"],
+      );
+    },
+    ["memory"],
+  );
 
   Deno.test(`D8.72 ${filter} gives a disk what it lacks once, and the alert blames the disk`, async () => {
-    await using house = await House.open(LINE);
+    await using house = await House.open();
     await absent(house, "x", filter);
     await send(house, "x", 60);
     const lacks = [5 * PICTURE];
@@ -285,7 +289,7 @@ for (const filter of ["x", SHARE]) {
 
 /** Opens a broker whose disk always has so much free that queues may borrow 2 MB of it. */
 async function onSmallDisk(): Promise<House> {
-  const house = await House.open(LINE);
+  const house = await House.open();
   const value = { free: 8_000_000, lacking: 0 };
   Object.defineProperty(house.providers.get("store"), "diskRoom", { value });
   return house;
@@ -328,7 +332,6 @@ Deno.test("the alert blames the memory for a small budget and a shortage, and th
     ]
   ) {
     await using house = await House.open({
-      ...LINE,
       provider: "memory",
       limits: `memory: ${limit}`,
     });

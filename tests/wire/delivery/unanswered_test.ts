@@ -136,14 +136,12 @@ Deno.test("D8.51 a disk that takes only small test writes is not repaired, and l
   assert.deepEqual(written.map((bytes) => bytes >= 200_000 || bytes), [true, 1, 1, 1, 1, 1]);
 });
 
-Deno.test("without the line, or with wait_for_storage: false, a durable session gets the code", async () => {
-  for (const options of [{ defaults: undefined }, { mqtt: "wait_for_storage: false" }]) {
-    await using house = await open(options);
-    using meter = (await durable(house, "meter")).client;
-    fillDisk(house);
-    await meter.publish(READING);
-    await meter.expectPuback(1, 0x97);
-  }
+Deno.test("with wait_for_storage: false, a durable session gets the code", async () => {
+  await using house = await open({ mqtt: "wait_for_storage: false" });
+  using meter = (await durable(house, "meter")).client;
+  fillDisk(house);
+  await meter.publish(READING);
+  await meter.expectPuback(1, 0x97);
 });
 
 Deno.test("D8.50 a burst beyond Receive Maximum fires no Will, but a death does, and ends the test writes", async () => {

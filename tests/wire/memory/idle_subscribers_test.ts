@@ -27,17 +27,17 @@ async function silent(port: number, options: object): Promise<WireClient> {
 }
 
 for (
-  const [name, defaults, limit, session, thousands] of [
-    ["durable subscribers with borrowed room", 2027, "", PERSISTENT_SESSION, 35],
-    ["clean subscribers with borrowed room", 2027, "", {}, 12],
-    ["durable subscribers with queues of 16MiB", undefined, WRITTEN, PERSISTENT_SESSION, 90],
-    ["clean subscribers with queues of 16MiB", 2027, WRITTEN, {}, 12],
+  const [name, limit, session, thousands] of [
+    ["durable subscribers with borrowed room", "", PERSISTENT_SESSION, 35],
+    ["clean subscribers with borrowed room", "", {}, 12],
+    ["durable subscribers with queues of 16MiB", WRITTEN, PERSISTENT_SESSION, 90],
+    ["clean subscribers with queues of 16MiB", WRITTEN, {}, 12],
   ]
 ) {
   Deno.test(`200 absent and 200 silent ${name} keep nobody from being served`, async () => {
     const limits = `memory: ${LIMIT_MIB}MiB\n${limit}`;
     await using broker = await BrokerProcess.start((place) =>
-      configurationText(place, { defaults, limits, logLevel: "warn" })
+      configurationText(place, { limits, logLevel: "warn" })
     );
     using open = new DisposableStack();
     const connect = (clientId: string) =>
