@@ -17,8 +17,8 @@ export interface Example {
 }
 
 /** The README and every page of the manual, relative to the repository. */
-export function pages(): string[] {
-  const manual = readdirSync(ROOT + "rfcs/manual", { recursive: true, encoding: "utf8" })
+export function pages(root = ROOT): string[] {
+  const manual = readdirSync(root + "rfcs/manual", { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".md")).sort();
   return ["README.md", ...manual.map((name) => `rfcs/manual/${name}`)];
 }

@@ -29,7 +29,7 @@ export function releasedSource(commit: string): string {
   // Another test may be unpacking the same release, or running it.
   using lock = Deno.openSync(`${folder}.lock`, { create: true, write: true });
   lock.lockSync(true);
-  run("git", "archive", `--output=${folder}.tar`, commit, ":!tests", ":!bench", ":!rfcs");
+  run("git", "archive", `--output=${folder}.tar`, commit, ":!tests", ":!bench");
   run("tar", "--skip-old-files", "-xf", `${folder}.tar`, "-C", folder);
   Deno.removeSync(`${folder}.tar`);
   installDependencies(folder);
@@ -41,15 +41,6 @@ export function releasedCommand(commit: string): string[] {
   const folder = releasedSource(commit);
   const flags = ["--quiet", "--cached-only", "--allow-all", `--config=${folder}/deno.json`];
   return [Deno.execPath(), "run", ...flags, `${folder}/main.ts`];
-}
-
-/** Returns the texts of a release's files whose paths match, by path. */
-export function releasedFiles(commit: string, paths: RegExp): Map<string, string> {
-  const names = run("git", "ls-tree", "-r", "--name-only", commit).split("\n");
-  return new Map(
-    names.filter((name) => paths.test(name))
-      .map((name) => [name, run("git", "show", `${commit}:${name}`)]),
-  );
 }
 
 /** Fills Deno's cache with the release's locked packages. A second run stays offline. */

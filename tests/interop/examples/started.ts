@@ -91,7 +91,7 @@ export class Started implements AsyncDisposable {
 }
 
 /** Runs the commands that the head of the file says to type first, each password answered. */
-async function typeFirst(text: string, directory: string): Promise<void> {
+export async function typeFirst(text: string, directory: string): Promise<void> {
   const commands = [...text.matchAll(/^# {3}(\S.*)$/gm)].map(([, command]) => command);
   assert.ok(commands.length > 0, "there is nothing to type first");
   const child = new Deno.Command("sh", {
