@@ -78,10 +78,19 @@ const row = (
   [off, on]: number[],
   target = "",
 ) => [what, whole(off), whole(on), off === 0 ? "" : (on / off).toFixed(2), target];
-console.log(table([`${whole(DEVICES)} devices`, "no alerts", "ten rules", "ratio", "target"], [
-  row(`${RATE} a second: processor µs a message`, busy.map(({ micros }) => micros / count), "1.10"),
-  row("bytes written a message", busy.map(({ bytes }) => bytes / count)),
-  row("idle: processor µs a second", idle("micros")),
-  row("bytes written a second", idle("bytes")),
-  row("resident MiB", subjects.map(({ pid }) => residentBytes(pid) / 2 ** 20)),
-]));
+console.log(
+  table(
+    [`${whole(DEVICES)} devices`, "no alerts", "ten rules", "ratio", "target"],
+    [
+      row(
+        `${RATE} a second: processor µs a message`,
+        busy.map(({ micros }) => micros / count),
+        "1.10",
+      ),
+      row("bytes written a message", busy.map(({ bytes }) => bytes / count)),
+      row("idle: processor µs a second", idle("micros")),
+      row("bytes written a second", idle("bytes")),
+      row("resident MiB", subjects.map(({ pid }) => residentBytes(pid) / 2 ** 20)),
+    ],
+  ),
+);

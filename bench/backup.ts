@@ -103,11 +103,16 @@ async function besidePeers(): Promise<void> {
     ...own.flatMap((seconds, i) => [seconds, peer[i], seconds / peer[i]].map((n) => n.toFixed(2))),
   ];
   const size = `${whole(statSync(broker.database).size / 1e6)} MB`;
-  console.log(table([size, "Processor, s", "Peer", "Ratio", "Wall, s", "Peer", "Ratio"], [
-    row("--check-storage", check, "integrity_check", integrity),
-    row("--backup", backup, "VACUUM INTO and integrity_check", both),
-    row("--backup", backup, "VACUUM INTO alone", vacuum),
-  ]));
+  console.log(
+    table(
+      [size, "Processor, s", "Peer", "Ratio", "Wall, s", "Peer", "Ratio"],
+      [
+        row("--check-storage", check, "integrity_check", integrity),
+        row("--backup", backup, "VACUUM INTO and integrity_check", both),
+        row("--backup", backup, "VACUUM INTO alone", vacuum),
+      ],
+    ),
+  );
 }
 
 async function besideBusyBroker(): Promise<void> {

@@ -57,8 +57,7 @@ const retained = readings.map((_, i) => [
 ]);
 
 function configuration(keys: string, wait = "none") {
-  return ({ port, database }: Place) =>
-    `broker:
+  return ({ port, database }: Place) => `broker:
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "127.0.0.1:${freePort()}"}}}
   retained: {qos0_commit_interval: ${wait}}

@@ -115,9 +115,12 @@ const fifty = measured.find(({ load }) => load.consumers === 50 && load.qos === 
 const [ours, theirs] = [fifty?.get("committed"), fifty?.get("mosquitto")];
 if (!values.smoke && ours !== undefined && theirs !== undefined) {
   console.log("\nPromises\n");
-  console.log(table(["", "measured", "promised"], [[
-    "sqlite committed / mosquitto, 50 that acknowledge",
-    (ours.rate / theirs.rate).toFixed(2),
-    "at least 3",
-  ]]));
+  console.log(table(
+    ["", "measured", "promised"],
+    [[
+      "sqlite committed / mosquitto, 50 that acknowledge",
+      (ours.rate / theirs.rate).toFixed(2),
+      "at least 3",
+    ]],
+  ));
 }

@@ -4,8 +4,6 @@
  * Ends with code 1 if a device of this clone's broker missed a record or got one twice.
  *
  *     deno run -A bench/new_readers.ts --baseline ../release/bin/saguin
- *
- * The baseline runs without the line `defaults`, which older releases refuse.
  */
 import { parseArgs } from "node:util";
 import { sleep, within } from "../tests/support/wait.ts";

@@ -119,13 +119,16 @@ function targetsTable(ours: Result, floor: Result): string {
       reached,
     ];
   };
-  return table([`${TARGET_RATE} a second`, "saguin", "floor", "ratio", "target", "reached"], [
-    row("processor µs a message", ({ micros }) => micros, "1.6 times", 1.6 * floor.micros),
-    row("of which on the event loop", ({ threads }) => threads[0]),
-    row("publish to delivery, ms", ({ delay }) => delay, "1.25 times", 1.25 * floor.delay),
-    row("bytes written", ({ bytes }) => bytes, "no growth"),
-    row("resident MiB", ({ resident }) => resident / 2 ** 20, "100", 100),
-  ]);
+  return table(
+    [`${TARGET_RATE} a second`, "saguin", "floor", "ratio", "target", "reached"],
+    [
+      row("processor µs a message", ({ micros }) => micros, "1.6 times", 1.6 * floor.micros),
+      row("of which on the event loop", ({ threads }) => threads[0]),
+      row("publish to delivery, ms", ({ delay }) => delay, "1.25 times", 1.25 * floor.delay),
+      row("bytes written", ({ bytes }) => bytes, "no growth"),
+      row("resident MiB", ({ resident }) => resident / 2 ** 20, "100", 100),
+    ],
+  );
 }
 
 // The first start of an executable fills the runtime's code cache, and takes more memory for that.

@@ -85,8 +85,13 @@ const watched = await pagesRead(() =>
   new Promise((done) => setTimeout(done, 1_000 * WATCHED_SECONDS))
 );
 console.log(`${whole(ROWS)} rows of ${DEVICES} devices, in pages of ${pageBytes} bytes\n`);
-console.log(table(["", "Pages read"], [
-  ["Eight devices' week from the rows", rows],
-  ["The table's view, with its plot, last values and rows", opened],
-  [`Keeping the view open for ${WATCHED_SECONDS} s`, watched],
-]));
+console.log(
+  table(
+    ["", "Pages read"],
+    [
+      ["Eight devices' week from the rows", rows],
+      ["The table's view, with its plot, last values and rows", opened],
+      [`Keeping the view open for ${WATCHED_SECONDS} s`, watched],
+    ],
+  ),
+);

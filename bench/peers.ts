@@ -25,10 +25,6 @@ import { readmeFigures } from "./peers/readme.ts";
 import { addedTableRows, houseRows } from "./peers/tables.ts";
 import { amqpRows, jobRows, loginRows } from "./peers/workloads.ts";
 
-const DEFAULTS = "2027";
-// Every saguin of the bench inherits this, whichever rig starts it.
-Deno.env.set("SAGUIN_DEFAULTS", DEFAULTS);
-
 const { values: { only, rounds, smoke, write } } = parseArgs({
   options: {
     only: { type: "string" },
@@ -75,7 +71,7 @@ for (const part of parts) {
 
 const day = new Date().toISOString().slice(0, 10);
 const conditions = `Measured with saguin ${build.split(" ")[1]} on ${day}, ` +
-  `on ${navigator.hardwareConcurrency} cores (${Deno.build.arch}), with the defaults of ${DEFAULTS}.`;
+  `on ${navigator.hardwareConcurrency} cores (${Deno.build.arch}).`;
 console.log(conditions);
 if (storing !== undefined) console.log(`\n${storingTable(storing)}`);
 console.log(`\n${comparisonsTable(comparisons)}`);

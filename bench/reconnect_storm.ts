@@ -81,23 +81,26 @@ for (const provider of values.providers.split(",")) {
     } durable sessions reconnect on ${provider}, ${values.publishers} publishers at ` +
       `${whole(Number(values.rate))} a second in all\n`,
   );
-  console.log(table(["milliseconds", "count", "p50", "p99", "worst"], [
+  console.log(table(
+    ["milliseconds", "count", "p50", "p99", "worst"],
     [
-      "PUBACK before the storm",
-      whole(before.count),
-      ms(before.p50),
-      ms(before.p99),
-      ms(before.worst),
+      [
+        "PUBACK before the storm",
+        whole(before.count),
+        ms(before.p50),
+        ms(before.p99),
+        ms(before.worst),
+      ],
+      [
+        "PUBACK during the storm",
+        whole(during.count),
+        ms(during.p50),
+        ms(during.p99),
+        ms(during.worst),
+      ],
+      ["CONNACK", whole(connack.count), ms(connack.p50), ms(connack.p99), ms(connack.worst)],
     ],
-    [
-      "PUBACK during the storm",
-      whole(during.count),
-      ms(during.p50),
-      ms(during.p99),
-      ms(during.worst),
-    ],
-    ["CONNACK", whole(connack.count), ms(connack.p50), ms(connack.p99), ms(connack.worst)],
-  ]));
+  ));
   console.log(
     `\nThe last CONNACK came after ${ms(result.lengthMs)} ms; ${
       whole(result.resumed)

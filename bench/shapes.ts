@@ -50,8 +50,7 @@ await Deno.writeTextFile(`${folder}/key.pem`, key);
 type Ports = Pick<Listeners, "tls" | "ws">;
 
 function startSaguin(name: string, { tls, ws }: Ports, more: string, executable?: string) {
-  const text = ({ port }: { port: number }) =>
-    `broker:
+  const text = ({ port }: { port: number }) => `broker:
   ${more}
   operations: {listen: {tcp: {address: "127.0.0.1:${freePort()}"}}}
   mqtt:

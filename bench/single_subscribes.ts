@@ -45,12 +45,11 @@ const rounds = Number(values.rounds ?? (values.smoke ? 1 : 3));
 const [qos, level] = [Number(values.qos), Number(values.level) as 4 | 5];
 
 /** The pages are as small as on a new site, where they hide the least of a position's size. */
-function broker(hasLine: boolean) {
+function broker() {
   const options: BrokerOptions = {
     logLevel: "warn",
     channels: "bench: {type: append, upgrade_qos: true}",
     providerKeys: "page_size: 512",
-    ...hasLine && { defaults: 2027 },
   };
   return configured("saguin", (place) => configurationText(place, options), values.executable);
 }
@@ -99,8 +98,8 @@ function subscribe(numbers: number[]): Uint8Array {
 
 type Shape = "at once" | "awaited" | "one SUBSCRIBE";
 
-async function manyFilters(count: number, shape: Shape, hasLine: boolean) {
-  await using running = await broker(hasLine).start();
+async function manyFilters(count: number, shape: Shape) {
+  await using running = await broker().start();
   await fill(running.port, 0, count, topicOf);
   using reader = await openReader(running.port);
   const numbers = Array.from({ length: count }, (_, n) => n);
@@ -117,13 +116,13 @@ async function manyFilters(count: number, shape: Shape, hasLine: boolean) {
     // The last acknowledgements are stored after a delay.
     await sleep(500);
   }, handedBytes);
-  if (hasLine && reader.counts[PUBLISH] !== count) Deno.exitCode = 1;
+  if (reader.counts[PUBLISH] !== count) Deno.exitCode = 1;
   return { ...cost, records: reader.counts[PUBLISH] };
 }
 
 /** Returns the cost of each ten topics. A request and its reply lie in the same channel. */
-async function replyTopics(count: number, hasLine: boolean) {
-  await using running = await broker(hasLine).start();
+async function replyTopics(count: number) {
+  await using running = await broker().start();
   using reader = await openReader(running.port);
   const tens = [];
   for (let n = 0; n < count;) {
@@ -154,53 +153,37 @@ const middle = (costs: Cost[], field: keyof Cost) => median(costs.map((each) => 
 const millions = (value: number) => (value / 1e6).toFixed(2);
 
 if (values.only !== "replies") {
-  const runs = [["at once", true], ["at once", false], ["one SUBSCRIBE", true], ["awaited", true], [
-    "awaited",
-    false,
-  ]] as const;
+  const shapes = ["at once", "awaited", "one SUBSCRIBE"] as const;
   const rows = [];
-  const verdicts = [];
   for (const count of [filters / 10, filters]) {
-    const results = await alternating(rounds, runs, ([shape, on]) => manyFilters(count, shape, on));
-    for (const [i, [shape, hasLine]] of runs.entries()) {
+    const results = await alternating(rounds, shapes, (shape) => manyFilters(count, shape));
+    for (const [i, shape] of shapes.entries()) {
       rows.push([
-        `${whole(count)}, ${shape}${hasLine ? "" : ", without the line"}`,
+        `${whole(count)}, ${shape}`,
         millions(middle(results[i], "micros")),
         millions(middle(results[i], "bytes")),
         whole(Math.min(...results[i].map(({ records }) => records))),
       ]);
     }
-    const [time, bytes] = (["micros", "bytes"] as const).map((field) => {
-      const [atOnce, plain, together] = results.map((costs) => middle(costs, field));
-      return (atOnce / (2 * plain + together)).toFixed(2);
-    });
-    verdicts.push(
-      `${whole(count)} at once take ${time} of the allowed time, ${bytes} of the bytes.`,
-    );
   }
-  console.log(`\n${table(["filters", "processor s", "written MB", "records"], rows)}\n`);
-  console.log("The target is twice the cost without the line, plus that of one SUBSCRIBE.");
-  console.log(verdicts.join("\n"));
+  console.log(`\n${table(["filters", "processor s", "written MB", "records"], rows)}`);
 }
 
 if (values.only !== "filters") {
-  const rows = [];
-  for (const count of [replies / 10, replies]) {
-    const results = await alternating(rounds, [true, false], (on) => replyTopics(count, on));
-    for (const [i, runs] of results.entries()) {
-      const sum = (field: keyof Cost) =>
-        median(runs.map((tens) => tens.reduce((sum, each) => sum + each[field], 0)));
-      const growth = (field: keyof Cost) =>
-        median(runs.map((tens) => tens.at(-1)![field] / tens[0][field])).toFixed(2);
-      rows.push([
-        `${whole(count)}${i === 0 ? "" : ", without the line"}`,
-        millions(sum("micros")),
-        millions(sum("bytes")),
-        growth("micros"),
-        growth("bytes"),
-      ]);
-    }
-  }
+  const counts = [replies / 10, replies];
+  const rows = (await alternating(rounds, counts, replyTopics)).map((runs, i) => {
+    const sum = (field: keyof Cost) =>
+      median(runs.map((tens) => tens.reduce((sum, each) => sum + each[field], 0)));
+    const growth = (field: keyof Cost) =>
+      median(runs.map((tens) => tens.at(-1)![field] / tens[0][field])).toFixed(2);
+    return [
+      whole(counts[i]),
+      millions(sum("micros")),
+      millions(sum("bytes")),
+      growth("micros"),
+      growth("bytes"),
+    ];
+  });
   const heads = ["reply topics", "processor s", "written MB", "time, last ten / first", "bytes"];
   console.log(`\n${table(heads, rows)}\n\nThe target is at most 1.5 in the last two columns.`);
 }

@@ -2,8 +2,6 @@
 # keeps everything in one database. `saguin --check-config /etc/saguin/saguin.yaml --strict`
 # checks a change, a restart applies it.
 
-defaults: 2027 # the recommended defaults for the keys that are not written here
-
 broker:
   id: saguin # what log lines and metrics call this broker
   start_link: false # the log never gets a link that allows everything on the page

@@ -1,5 +1,5 @@
 # The configuration of the container image. Set SAGUIN_ variables to change it, or mount your own file
-# at /etc/saguin/saguin.yaml. For a new site, set SAGUIN_DEFAULTS=2027, which selects the recommended defaults.
+# at /etc/saguin/saguin.yaml.
 #
 # With SAGUIN_USER and SAGUIN_PASSWORD, clients and the page on port 9883 need that login. Without them,
 # MQTT admits everybody who can reach the published port, and the page answers only inside the container.
