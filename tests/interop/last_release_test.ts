@@ -293,7 +293,7 @@ for (const old of ["gateway", "central"]) {
     const orders = numbered(40, (n) => `orders/pump=${n}`);
     const north = (lines: string[]) => lines.map((line) => `sites/north/${line}`);
     {
-      // The gateway has subscribed once an order arrives, and orders wait only from then on.
+      // Orders wait only for a gateway that has subscribed, which it does before it says online.
       using there = await Ear.at(central, "sites/north/status");
       await there.upTo(north(["status=online"]));
       using here = await Ear.at(gateway, "orders/#");
