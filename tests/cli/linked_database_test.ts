@@ -1,13 +1,14 @@
-/** Runs the source with a `node:sqlite` that refuses links, whatever the pinned Deno does. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
+import {
+  BrokerProcess,
+  configurationText,
+  executable,
+  temporaryPlace,
+} from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
-import { RUN_WITHOUT_LINKS } from "../support/without_links.ts";
 import { WireClient } from "../support/wire.ts";
-
-const COMMAND = [Deno.execPath(), ...RUN_WITHOUT_LINKS, import.meta.resolve("../../main.ts")];
 
 Deno.test("the broker and the commands for storage work behind links", async () => {
   const place = temporaryPlace();
@@ -21,9 +22,9 @@ Deno.test("the broker and the commands for storage work behind links", async () 
     providerKeys: `backup_dir: ${data}/backups\nbackup_interval: 1s`,
   };
   const text = () => configurationText({ ...place, database }, options);
-  await using broker = await BrokerProcess.start(text, place, () => COMMAND);
+  await using broker = await BrokerProcess.start(text, place);
   const saguin = (...args) =>
-    execFileSync(COMMAND[0], [...COMMAND.slice(1), ...args], {
+    execFileSync(executable(), args, {
       encoding: "utf8",
       stdio: "pipe",
       env: { ...Deno.env.toObject(), TMPDIR: data },

@@ -4,8 +4,8 @@ import { DatabaseSync, type DatabaseSyncOptions } from "node:sqlite";
 import { behindLinks } from "../../../platform/files.ts";
 
 /**
- * Newer versions of Deno refuse a path with a symbolic link anywhere in it. SQLite would follow
- * the links itself, so following them here moves none of its files.
+ * Deno refuses a path with a symbolic link anywhere in it. SQLite would follow the links itself, so
+ * following them here moves none of its files.
  *
  * @param path is never a `file:` URI. Errors name it, and not the place where its links lead.
  */
@@ -28,10 +28,8 @@ export function openInMemory(): DatabaseSync {
 /** It opens no file, because closing one would release this process's locks on it. */
 function withoutLinks(path: string): string {
   const file = behindLinks(path);
-  const real = ifResolved(() => Deno.realPathSync(path)) ??
-    ifResolved(() => join(Deno.realPathSync(dirname(file)), basename(file)));
-  // Deno refuses that folder by name, but releases have read a database there through a link.
-  return real === undefined || real.startsWith("/dev/shm/") ? path : real;
+  return ifResolved(() => Deno.realPathSync(path)) ??
+    ifResolved(() => join(Deno.realPathSync(dirname(file)), basename(file))) ?? path;
 }
 
 function ifResolved(find: () => string): string | undefined {
