@@ -58,7 +58,7 @@ export class SpareSearch {
       log.debug("a bridge finds no spare for its read-only peer", fields);
     };
     const dialled = { ...settings, peer };
-    await currentSecrets(dialled).then((secrets) => dial(dialled, secrets, signal, failed, log))
+    await currentSecrets(dialled).then((secrets) => dial(dialled, secrets, signal, failed))
       .catch(failed);
     timeout.cancel();
     if (signal.aborted) return;

@@ -157,7 +157,6 @@ Deno.test("a database or a TLS connection may be opened only through its wrapper
     'await import("node:sqlite");',
     'database.prepare("ATTACH ? AS other");',
     'database.prepare("VACUUM INTO ?");',
-    'import { rootCertificates } from "node:tls";',
     'import { connect, type TLSSocket } from "node:tls";',
     'import { request } from "node:https";',
     "await Deno.connectTls(options);",

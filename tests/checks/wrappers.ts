@@ -10,10 +10,6 @@ const WRAPPERS = [{
   wrapped:
     /"node:sqlite"(?<!^import type [^;]*)|^(?! *(?:\/?\*|\/\/)).*\b(?:ATTACH|VACUUM INTO)\b/gm,
 }, {
-  file: "src/platform/tls/authorities.ts",
-  does: "leaves out the distrusted roots",
-  wrapped: /\b(?:rootCertificates|getCACertificates)\b/g,
-}, {
   file: "src/platform/tls/client.ts",
   does: "does not trust the runtime's own roots",
   wrapped:

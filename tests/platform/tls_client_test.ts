@@ -1,13 +1,9 @@
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
-import { randomBytes, X509Certificate } from "node:crypto";
-import { once } from "node:events";
-import { createServer } from "node:tls";
+import { X509Certificate } from "node:crypto";
 import { systemAuthorities } from "../../src/platform/tls/authorities.ts";
 import { connectTls } from "../../src/platform/tls/client.ts";
 import { certificatesIn } from "../../src/platform/tls/certificate.ts";
 import { Certified, der } from "../support/certificates.ts";
-import { freePort } from "../support/ports.ts";
 import { recordingServer } from "../support/tls_server.ts";
 
 const root = Certified.authority("root");
@@ -30,55 +26,16 @@ async function connect({ port }, options = {}) {
 }
 
 for (const algorithm of ["ecdsa", "rsa"]) {
-  Deno.test(`a copy of a version 1 certificate (${algorithm}) is refused without its key`, async () => {
-    const own = root.issue({ ...version1, algorithm });
-    await using real = await recordingServer(own);
-    assert.equal(await connect(real), "TLSv1.2");
-    await using copy = await recordingServer(own.withKeyOf(root.issue({ algorithm })));
-    await assert.rejects(connect(copy), /does not hold its key/);
-    assert.deepEqual([real.heard, copy.heard], [["secret"], []]);
-  });
-}
-
-Deno.test("much data crosses to a version 1 server and back", async () => {
-  const { cert, key } = root.issue(version1);
-  const server = createServer({ cert, key }, (socket) => socket.pipe(socket));
-  const port = freePort();
-  await once(server.listen(port, "127.0.0.1"), "listening");
-  const { signal } = new AbortController();
-  const socket = await connectTls({
-    host: "localhost",
-    port,
-    verify: "host",
-    ca: root.cert,
-    signal,
-  });
-  const sent = randomBytes(3_000_000);
-  socket.write(sent);
-  const chunks = [];
-  let length = 0;
-  for await (const chunk of socket) {
-    chunks.push(chunk);
-    if ((length += chunk.length) === sent.length) break;
+  for (const version of ["TLSv1.2", "TLSv1.3"]) {
+    Deno.test(`a server with a version 1 certificate (${algorithm}) may speak ${version}`, async () => {
+      const only = { minVersion: version, maxVersion: version };
+      await using server = await recordingServer(root.issue({ ...version1, algorithm }), only);
+      assert.equal(await connect(server), version);
+      await assert.rejects(connect(server, { host: "127.0.0.1" }), /does not match/);
+      assert.deepEqual(server.heard, ["secret"]);
+    });
   }
-  assert.ok(Buffer.concat(chunks).equals(sent));
-  await once(server.close(), "close");
-});
-
-Deno.test("a version 1 server with only TLS 1.3 is refused, unless it is allowed", async () => {
-  const warnings = [];
-  const log = { warn: (message) => warnings.push(message) };
-  const allowed = { log, allowUnprovedServer: true };
-  const own = root.issue(version1);
-  await using server = await recordingServer(own, { minVersion: "TLSv1.3" });
-  await assert.rejects(connect(server, { log }), /allow_unproved_server/);
-  assert.deepEqual(server.heard, []);
-  for (const _ of [1, 2]) assert.equal(await connect(server, allowed), "TLSv1.3");
-  assert.deepEqual(warnings, ["a server cannot prove that it holds the key of its certificate"]);
-  await assert.rejects(connect(server, { ...allowed, host: "127.0.0.1" }), /does not match/);
-  await using copy = await recordingServer(own.withKeyOf(root.issue({})));
-  await assert.rejects(connect(copy, allowed), /does not hold its key/);
-});
+}
 
 for (const [version, maxVersion] of [[1, "TLSv1.3"], [3, "TLSv1.2"], [3, "TLSv1.3"]]) {
   Deno.test(`no earlier session spares a server its check (version ${version}, ${maxVersion})`, async () => {

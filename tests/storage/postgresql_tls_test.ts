@@ -41,17 +41,13 @@ Deno.test("a login is sent only to a server that is verified as sslmode says", a
   }
 });
 
-Deno.test("channel binding needs a proof of the key, unless the URL does without", async () => {
+Deno.test("channel binding works with a version 1 certificate in TLS 1.3", async () => {
   const own = Certified.selfSigned({ commonName: "localhost", version: 1 });
   await using server = await recordingServer(own, { postgresql: true, minVersion: "TLSv1.3" });
-  const attempt = async (query) => {
-    const url = readUrl(
-      `postgresql://saguin@localhost:${server.port}/plant?sslmode=require${query}`,
-    );
+  for (const retired of ["", "&allow_unproved_server=true"]) {
+    const query = `sslmode=require&channel_binding=require${retired}`;
+    const url = readUrl(`postgresql://saguin@localhost:${server.port}/plant?${query}`);
     const { message } = await findServer({ url, schema: "s" }).catch((error) => error);
-    return server.heard.splice(0).length > 0 ? "login sent" : message;
-  };
-  assert.equal(await attempt(""), "login sent");
-  assert.match(await attempt("&channel_binding=require"), /allow_unproved_server/);
-  assert.equal(await attempt("&channel_binding=require&allow_unproved_server=true"), "login sent");
+    assert.ok(server.heard.splice(0).length > 0, message);
+  }
 });

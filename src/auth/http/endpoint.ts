@@ -62,8 +62,8 @@ export class Endpoint {
   });
 
   constructor(readonly options: EndpointOptions) {
-    const { url, maxRequests, tls, log } = options;
-    this.#client = new HttpClient({ url, maxConnections: maxRequests, tls: () => tls, log });
+    const { url, maxRequests, tls } = options;
+    this.#client = new HttpClient({ url, maxConnections: maxRequests, tls: () => tls });
   }
 
   /** The address without its query, which may hold a secret. */

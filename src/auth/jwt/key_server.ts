@@ -70,7 +70,7 @@ export class KeyServer {
   ) {
     this.#origin = createHash("sha256").update(url).digest("base64url");
     const tls = () => this.settings.tls;
-    this.#client = new HttpClient({ url: new URL(url), maxConnections: 1, tls, log: host.log });
+    this.#client = new HttpClient({ url: new URL(url), maxConnections: 1, tls });
   }
 
   /** The address without its query, for the log. */

@@ -144,8 +144,7 @@ export class PeerConnection {
     );
     try {
       const secrets = await currentSecrets(bridge);
-      const { log } = this.context;
-      const link = await dial(bridge, secrets, this.#abort.signal, this.#failed, log);
+      const link = await dial(bridge, secrets, this.#abort.signal, this.#failed);
       this.#socket = new SocketWriter(link, this.packets.output, {
         beforeTake: () => {
           if (this.packets.length === 0 && !this.#ended) this.events.drained();

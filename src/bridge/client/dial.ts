@@ -6,7 +6,6 @@ import { ConnLink } from "../../listeners/conn_link.ts";
 import { headEnd } from "../../listeners/request_head.ts";
 import { acceptValue } from "../../mqtt/listeners/upgrade.ts";
 import { WebSocketLink } from "../../mqtt/listeners/web_socket_link.ts";
-import type { Log } from "../../platform/log/log.ts";
 import { connectConn } from "../../platform/net/connect.ts";
 import type { Secrets } from "./secrets.ts";
 
@@ -21,11 +20,10 @@ export async function dial(
   secrets: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,
-  log: Log,
 ): Promise<ByteLink> {
   const { peer } = bridge;
   const link = peer.encrypted || bridge.proxy !== undefined
-    ? await (await import("./tls.ts")).openSocketLink(bridge, secrets, signal, failed, log)
+    ? await (await import("./tls.ts")).openSocketLink(bridge, secrets, signal, failed)
     : new ConnLink(await connectConn(peer.host, peer.port, signal));
   if (signal.aborted) link.close();
   signal.addEventListener("abort", () => link.close());

@@ -1,7 +1,6 @@
 import type { Socket } from "node:net";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
-import type { Log } from "../../platform/log/log.ts";
 import { connectTls } from "../../platform/tls/client.ts";
 import { openTunnel } from "./proxy.ts";
 import type { Secrets } from "./secrets.ts";
@@ -15,16 +14,14 @@ export async function openSocketLink(
   secrets: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,
-  log: Log,
 ): Promise<ByteLink> {
   const { peer: { host, port, encrypted }, proxy, alpn } = bridge;
-  const { ca, cert, key, allowUnprovedServer } = secrets;
-  const tls = { ca, cert, key, allowUnprovedServer, alpn };
+  const { ca, cert, key } = secrets;
   const tunnel = () => openTunnel(bridge, secrets, signal);
   const connect = proxy === undefined ? undefined : tunnel;
   const verify = bridge.verifyHostName ? "host" : "chain";
   const socket = encrypted
-    ? await connectTls({ host, port, verify, ...tls, connect, signal, log })
+    ? await connectTls({ host, port, verify, ca, cert, key, alpn, connect, signal })
     : await tunnel();
   return new SocketLink(socket.on("error", failed));
 }

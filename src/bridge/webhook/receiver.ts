@@ -29,7 +29,7 @@ export class WebhookReceiver {
     private readonly deps: BridgeContext,
     private readonly webhook: WebhookConfiguration,
   ) {
-    const { settings, context: { log } } = deps;
+    const { settings } = deps;
     const tunnel = (signal: AbortSignal) => openTunnel(settings, this.#secrets, signal);
     this.#url = new URL(webhook.url);
     this.#client = new HttpClient({
@@ -37,7 +37,6 @@ export class WebhookReceiver {
       maxConnections: 1,
       tls: () => this.#secrets,
       connect: settings.proxy === undefined ? undefined : tunnel,
-      log,
     });
   }
 

@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { type Certificate, readCertificate } from "../../platform/tls/certificate.ts";
 import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "../../platform/tls/der.ts";
 import { DistinguishedName } from "../../platform/tls/distinguished_name.ts";
-import { isProvedByHandshake, runtimeCanJudge } from "../../platform/tls/runtime_checks.ts";
+import { runtimeCanJudge } from "../../platform/tls/runtime_checks.ts";
 import { verifyChain } from "../../platform/tls/verifier.ts";
 
 const INTEGER = 0x02;
@@ -78,9 +78,7 @@ export class ClientTrust {
       nowMs,
     });
     if (path === undefined) return fault;
-    // For these two kinds of certificate, Deno does not check that the client holds the key.
     if (path[0].version < 3) return "is not of X.509 version 3";
-    if (!isProvedByHandshake(path[0])) return "is unusually encoded; issue a new one";
     // A revoked certificate counts if the client sent it, even where a shorter path avoids it.
     const serials = this.#withIssuers(chain.flatMap((der) => readCertificate(der) ?? []))
       .map(({ issuer, serial }) => `${issuerId(issuer)}:${serial}`);

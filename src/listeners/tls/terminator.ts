@@ -6,6 +6,7 @@ import { Reason, type ReasonCode } from "../../broker/refusals/reason.ts";
 import type { TlsConfiguration } from "../../config/configuration.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { certificateName } from "../../platform/tls/certificate_name.ts";
+import { isFailedKeyProof, KEY_PROOF_FAULT } from "../../platform/tls/runtime_checks.ts";
 import { peerChain } from "../../platform/tls/verifier.ts";
 import type { ByteLink } from "../byte_link.ts";
 import { LinkDuplex } from "./link_duplex.ts";
@@ -241,6 +242,7 @@ async function verifyClient(
 function failure(error: unknown, socket: unknown): string {
   const why = (socket as TLSSocket | undefined)?.authorizationError;
   if (why) return unverified(why);
+  if (isFailedKeyProof(error)) return `the client's certificate ${KEY_PROOF_FAULT}`;
   const text = errorText(error);
   return /InvalidContentType/.test(text) ? `the client does not speak TLS: ${text}` : text;
 }

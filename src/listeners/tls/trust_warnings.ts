@@ -1,7 +1,6 @@
 /** Finds what cannot work in a listener's `client_ca_file` and `crl_file`, though both are valid. */
 import type { Certificate } from "../../platform/tls/certificate.ts";
 import type { DistinguishedName } from "../../platform/tls/distinguished_name.ts";
-import { isProvedByHandshake } from "../../platform/tls/runtime_checks.ts";
 import { hasUsableKey } from "../../platform/tls/signature.ts";
 import { mayIssue, ownFault } from "../../platform/tls/verifier.ts";
 
@@ -27,7 +26,7 @@ function unfitness(certificate: Certificate, nowMs: number): string | undefined 
   }
   if (mayIssue(certificate, true)) return undefined;
   const refused = "is not an authority, so the certificates that it has signed are refused";
-  const isAdmitted = certificate.isSelfIssued && isProvedByHandshake(certificate) &&
+  const isAdmitted = certificate.isSelfIssued &&
     ownFault(certificate, { purpose: "client", nowMs }) === undefined;
   if (!isAdmitted) return refused;
   // A certificate that names clientAuth was made for a client, and is listed for its own sake.

@@ -6,7 +6,6 @@
  * request can lead elsewhere.
  */
 import type { Socket } from "node:net";
-import type { Log } from "../log/log.ts";
 import { connectTcp } from "../net/connect.ts";
 import { connectTls } from "../tls/client.ts";
 import type { ClientTls } from "../tls/client_files.ts";
@@ -33,7 +32,6 @@ interface HttpClientOptions {
   readonly tls?: () => ClientTls;
   /** Opens the TCP connection, for example through a proxy. By default it is a direct connection. */
   readonly connect?: (signal: AbortSignal) => Promise<Socket>;
-  readonly log?: Log;
 }
 
 export interface OutgoingRequest {
@@ -178,7 +176,7 @@ export class HttpClient {
 
   /** The signal belongs to one request, and is never aborted once that request has ended. */
   #connect({ signal, extend }: RequestDeadline): Promise<Socket> {
-    const { url, tls, log } = this.options;
+    const { url, tls } = this.options;
     const encrypted = url.protocol === "https:";
     const host = url.hostname.replace(/^\[|\]$/g, "");
     const port = Number(url.port || (encrypted ? 443 : 80));
@@ -194,9 +192,8 @@ export class HttpClient {
       return socket;
     };
     if (!encrypted) return connect();
-    const { ca, cert, key, allowUnprovedServer } = tls?.() ?? {};
-    const trust = { verify: "host", ca, allowUnprovedServer } as const;
-    return connectTls({ host, port, ...trust, cert, key, connect, signal, log });
+    const { ca, cert, key } = tls?.() ?? {};
+    return connectTls({ host, port, verify: "host", ca, cert, key, connect, signal });
   }
 }
 

@@ -9,11 +9,6 @@ const SYSTEM_AUTHORITIES = [
   "/etc/ssl/cert.pem",
 ];
 
-/** The common names of roots that are built into the pinned Deno, and that 2.9.10 no longer trusts. */
-const DISTRUSTED = ["emSign Root CA - C1", "emSign ECC Root CA - C3", "emSign ECC Root CA - G3"];
-
-let trustedRoots: readonly string[] | undefined;
-
 /** The most characters of PEM whose certificates stay parsed. A system's bundle has about 220,000. */
 const MOST_CACHED_CHARACTERS = 1_000_000;
 
@@ -27,23 +22,12 @@ let cachedCharacters = 0;
  */
 export function systemAuthorities(bundles = SYSTEM_AUTHORITIES): string {
   const file = bundles.find((each) => existsSync(each));
-  return file === undefined ? builtInRoots().join("\n") : Deno.readTextFileSync(file);
+  return file === undefined ? rootCertificates.join("\n") : Deno.readTextFileSync(file);
 }
 
 /** Returns the built-in CA certificates in PEM, and those that variables such as `NODE_EXTRA_CA_CERTS` add. */
 export function runtimeAuthorities(): string {
-  const all = getCACertificates("default");
-  // The built-in ones come first, unless `DENO_TLS_CA_STORE` leaves them out. The rest is the operator's choice.
-  const hasBuiltIn = rootCertificates.every((root, index) => root === all[index]);
-  return (hasBuiltIn ? [...builtInRoots(), ...all.slice(rootCertificates.length)] : all).join("\n");
-}
-
-function builtInRoots(): readonly string[] {
-  return trustedRoots ??= rootCertificates.filter((pem) => {
-    // A root names only itself, so searching its bytes is enough, and cheaper than parsing it.
-    const bytes = atob(pem.replaceAll(/-----.*-----/g, ""));
-    return !DISTRUSTED.some((name) => bytes.includes(name));
-  });
+  return getCACertificates("default").join("\n");
 }
 
 /**

@@ -89,9 +89,8 @@ export class Certificate {
     this.serial = this.#content(serial, INTEGER).toString("hex");
     const bits = this.#content(signature, BIT_STRING);
 
-    // Require the canonical encoding for the bytes that the signature does not cover. Anyone can
-    // change them, and Deno skips the handshake signature check for a certificate that it cannot
-    // parse.
+    // Require the canonical encoding for the bytes that the signature does not cover, because
+    // anyone can change them.
     const isCanonical = trailing.length === 0 && extra.length === 0 && bits[0] === 0 &&
       der.length === encodedLength(whole) && signed.to - whole.from === encodedLength(signed) &&
       algorithm.to - signed.to === encodedLength(algorithm) &&

@@ -5,26 +5,20 @@
  */
 import { once } from "node:events";
 import { isIP, type Socket } from "node:net";
-import type { Duplex } from "node:stream";
-import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
-import { errorText, type Log } from "../log/log.ts";
+import { connect, type TLSSocket } from "node:tls";
 import { closedBy, connectTcp } from "../net/connect.ts";
 import { type Authorities, authoritiesIn, systemAuthorities } from "./authorities.ts";
-import { type Certificate, readCertificate } from "./certificate.ts";
-import { HandshakeRecorder } from "./key_proof.ts";
-import { isProvedByHandshake, runtimeCanJudge } from "./runtime_checks.ts";
+import { isFailedKeyProof, KEY_PROOF_FAULT, runtimeCanJudge } from "./runtime_checks.ts";
 import { peerChain, verifyChain } from "./verifier.ts";
 
 interface TlsClientOptions {
   readonly host: string;
   readonly port: number;
   /**
-   * What to verify: `host` checks the chain and the host name, `chain` accepts any host name, `key`
-   * accepts any certificate whose key the server holds, and `nothing` only encrypts.
+   * What to verify: `host` checks the chain and the host name, `chain` accepts any host name, and
+   * `nothing` accepts any certificate. The server must always hold the key of its certificate.
    */
-  readonly verify: "host" | "chain" | "key" | "nothing";
-  /** Accepts a server whose proof of its key cannot be checked. A wrong proof is always refused. */
-  readonly allowUnprovedServer?: boolean;
+  readonly verify: "host" | "chain" | "nothing";
   /** `ca`, `cert` and `key` are PEM texts. Without `ca`, the system's authorities are trusted. */
   readonly ca?: string;
   readonly cert?: string;
@@ -39,7 +33,6 @@ interface TlsClientOptions {
   /** Opens the TCP connection, for example through a proxy. By default it is a direct connection. */
   readonly connect?: () => Promise<Socket>;
   readonly alpn?: string;
-  readonly log?: Log;
 }
 
 class UntrustedCertificate extends Error {
@@ -53,19 +46,12 @@ class RefusedByRuntime extends UntrustedCertificate {}
 
 /** `ca` is what Deno is given, and `authorities` is what the broker's own verifier trusts. */
 interface Attempt extends TlsClientOptions {
-  /** Undefined if any certificate will do. */
-  readonly authorities: Authorities | undefined;
+  readonly authorities: Authorities;
 }
-
-/** The unproved servers that the log has named. They all come from the configuration. */
-const warnedOf = new Set<string>();
 
 /** @throws UntrustedCertificate, or the error of the connection or of `startTls` */
 export async function connectTls(options: TlsClientOptions): Promise<TLSSocket> {
-  if (options.verify === "nothing") return await handshake(await open(options), options);
-  if (options.verify === "key") {
-    return await connectVerified({ ...options, authorities: undefined });
-  }
+  if (options.verify === "nothing") return await handshake(options);
   const ca = options.ca ?? systemAuthorities();
   const authorities = authoritiesIn(ca);
   const used = authorities.usedFor(serverOf(options));
@@ -79,50 +65,14 @@ export async function connectTls(options: TlsClientOptions): Promise<TLSSocket> 
 }
 
 async function connectVerified(options: Attempt): Promise<TLSSocket> {
-  const socket = await handshake(await open(options), options);
-  if (isProvedByHandshake(await verified(socket, options))) return stillOpen(socket);
-  socket.destroy();
-  return await connectWithKeyProof(options);
-}
-
-/**
- * Connects to a server for which Deno does not check that it holds the key of its certificate. This
- * function checks that itself, which is possible only in TLS 1.2.
- */
-async function connectWithKeyProof(options: Attempt): Promise<TLSSocket> {
-  const recorder = new HandshakeRecorder(await open(options));
-  let socket: TLSSocket;
+  const socket = await handshake(options);
   try {
-    socket = await handshake(recorder, options, { maxVersion: "TLSv1.2" });
+    await verifyServer(socket, options);
   } catch (error) {
-    recorder.destroy();
-    options.signal.throwIfAborted();
-    if (options.allowUnprovedServer) return await connectWithoutKeyProof(options);
-    // An impostor would refuse TLS 1.2 on purpose, to avoid the proof.
-    throw new UntrustedCertificate(
-      "is of X.509 version 1 or unusually encoded, so only TLS 1.2 can prove that the peer holds " +
-        "its key; give the peer a new version 3 certificate, let it speak TLS 1.2, or set " +
-        `allow_unproved_server to true. TLS 1.2 failed: ${errorText(error)}`,
-    );
+    socket.destroy();
+    throw error;
   }
-  if (await recorder.provesKeyOf(await verified(socket, options))) return stillOpen(socket);
-  socket.destroy();
-  throw new UntrustedCertificate("is valid, but the peer does not hold its key");
-}
-
-async function connectWithoutKeyProof(options: Attempt): Promise<TLSSocket> {
-  const server = serverOf(options);
-  const socket = await handshake(await open(options), options);
-  await verified(socket, options);
-  if (options.log !== undefined && !warnedOf.has(server)) {
-    warnedOf.add(server);
-    options.log.warn("a server cannot prove that it holds the key of its certificate", { server });
-  }
-  return stillOpen(socket);
-}
-
-/** A connection can end while a library is loaded for its check, and no caller has seen that. */
-function stillOpen(socket: TLSSocket): TLSSocket {
+  // A connection can end while a library is loaded for its check, and no caller has seen that.
   if (!socket.destroyed) return socket;
   throw socket.errored ?? new Error("the connection ended after the handshake");
 }
@@ -143,18 +93,15 @@ async function open(options: TlsClientOptions): Promise<Socket> {
   }
 }
 
-async function handshake(
-  below: Duplex,
-  { host, ca, cert, key, alpn, signal }: TlsClientOptions,
-  more: ConnectionOptions = {},
-): Promise<TLSSocket> {
+async function handshake(options: TlsClientOptions): Promise<TLSSocket> {
+  const { host, ca, cert, key, alpn, signal } = options;
   const servername = isIP(host) ? undefined : host;
   // Turn off Deno's own rejection, which depends on environment variables and gives no reason.
-  // `verified` rejects the certificate instead.
+  // `verifyServer` rejects the certificate instead.
   const unchecked = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
   const offered = alpn === undefined ? {} : { ALPNProtocols: [alpn] };
   const socket = connect({
-    socket: below,
+    socket: await open(options),
     host,
     servername,
     ca,
@@ -162,39 +109,28 @@ async function handshake(
     key,
     ...offered,
     ...unchecked,
-    ...more,
   });
   // Deno asks for the whole chain by itself, which `peerChain` says is not safe.
   socket.getPeerCertificate = socket.getPeerCertificate.bind(socket, false) as never;
-  await once(closedBy(signal, socket), "secureConnect", { signal });
+  try {
+    await once(closedBy(signal, socket), "secureConnect", { signal });
+  } catch (error) {
+    throw isFailedKeyProof(error) ? new UntrustedCertificate(KEY_PROOF_FAULT) : error;
+  }
   return socket;
 }
 
-/** On failure it closes the socket and throws. */
-async function verified(socket: TLSSocket, options: Attempt): Promise<Certificate> {
-  try {
-    return await trustedCertificate(socket, options);
-  } catch (error) {
-    socket.destroy();
-    throw error;
-  }
-}
-
-async function trustedCertificate(socket: TLSSocket, options: Attempt): Promise<Certificate> {
+async function verifyServer(socket: TLSSocket, options: Attempt): Promise<void> {
   const { authorities, host, verify } = options;
-  const chain = peerChain(socket);
-  const anyone = authorities === undefined && chain.length > 0 && readCertificate(chain[0]);
-  if (anyone) return anyone;
-  const { path, fault } = await verifyChain(chain, {
-    authorities: authorities?.all ?? [],
+  const { path, fault } = await verifyChain(peerChain(socket), {
+    authorities: authorities.all,
     purpose: "server",
     host: verify === "host" ? host : undefined,
     nowMs: Date.now(),
   });
   if (path === undefined) throw new UntrustedCertificate(fault);
-  if (!socket.authorized && isProvedByHandshake(path[0]) && runtimeCanJudge(path)) {
+  if (!socket.authorized && runtimeCanJudge(path)) {
     throw new RefusedByRuntime(`cannot be verified: ${socket.authorizationError}`);
   }
-  authorities?.noteUse(serverOf(options), path.at(-1)!);
-  return path[0];
+  authorities.noteUse(serverOf(options), path.at(-1)!);
 }

@@ -4,7 +4,6 @@ export interface ClientTlsFiles {
   readonly caFile?: string | undefined;
   readonly certFile?: string | undefined;
   readonly keyFile?: string | undefined;
-  readonly allowUnprovedServer: boolean;
 }
 
 /** The contents of these files, in PEM. Without `ca`, the system's authorities are trusted. */
@@ -12,7 +11,6 @@ export interface ClientTls {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  readonly allowUnprovedServer?: boolean;
 }
 
 /**
@@ -20,7 +18,7 @@ export interface ClientTls {
  * called for each file with the wrong content.
  */
 export function parseClientTls(
-  { caFile, certFile, keyFile, allowUnprovedServer }: ClientTlsFiles,
+  { caFile, certFile, keyFile }: ClientTlsFiles,
   read: (file: string) => string | undefined,
   refuse: (file: string, says: string) => void,
 ): ClientTls {
@@ -42,5 +40,5 @@ export function parseClientTls(
     (text) => !cert || new X509Certificate(cert).checkPrivateKey(createPrivateKey(text)),
     "is not the key of cert_file; write that key in PEM, without a passphrase",
   );
-  return { ca: certificate(caFile), cert, key, allowUnprovedServer };
+  return { ca: certificate(caFile), cert, key };
 }

@@ -1,4 +1,4 @@
-/** Checks the signatures of certificates and of TLS 1.2 handshakes. MD5 and SHA-1 are not accepted. */
+/** Checks the signatures of certificates. MD5 and SHA-1 are not accepted. */
 import { Buffer } from "node:buffer";
 import { constants, createHash, createPublicKey, type KeyObject, verify } from "node:crypto";
 import type { Certificate } from "./certificate.ts";
@@ -10,7 +10,7 @@ export const TLS_CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 /** The size of the largest RSA key that Deno can import. */
 const MOST_IMPORTED_BITS = 4096;
 
-export interface SignatureScheme {
+interface SignatureScheme {
   readonly kind: "rsa" | "rsa-pss" | "ec" | "ed25519";
   readonly hash: string | null;
 }

@@ -19,6 +19,13 @@ const MOST_SIGNATURES = 32;
 /** The object identifiers of the key purposes id-kp-serverAuth and id-kp-clientAuth (RFC 5280). */
 const PURPOSES = { server: "2b06010505070301", client: "2b06010505070302" };
 
+/**
+ * The common names of roots that never vouch for a server, whichever list or file has them. Signing
+ * keys below G3 are public (RUSTSEC-2026-0381 and 0382), and Deno has dropped all three. Names also
+ * cover a copy of such a root that another authority has signed.
+ */
+const DISTRUSTED = ["emSign Root CA - C1", "emSign ECC Root CA - C3", "emSign ECC Root CA - G3"];
+
 interface VerifyOptions {
   /** The trusted CA certificates. A chain may end at any of them, even at an intermediate CA. */
   readonly authorities: readonly Certificate[];
@@ -113,6 +120,13 @@ class PathSearch {
     path: readonly Certificate[],
   ): string | undefined {
     const { nowMs, purpose, host } = this.options;
+    const isDistrusted = [issuer.subject, issuer.issuer].some(({ label }) =>
+      DISTRUSTED.includes(label)
+    );
+    if (isDistrusted && purpose === "server") {
+      return "is distrusted even in a CA file, because signing keys of emSign are public; " +
+        "give the peer a certificate from another authority";
+    }
     if (!mayIssue(issuer, isTrusted)) return "is not an authority";
     if (path.slice(1).filter(({ isSelfIssued }) => !isSelfIssued).length > issuer.pathLength) {
       return "does not allow so long a chain";

@@ -1,80 +1,54 @@
-/** The runtime's TLS cannot present unusually encoded certificates, so OpenSSL plays the peer. */
+/** The runtime checks that a peer holds the key of its certificate, however that is encoded. */
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
-import { createPrivateKey } from "node:crypto";
 import { connectTls } from "../../../src/platform/tls/client.ts";
-import { BrokerProcess, configurationText, temporaryPlace } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { printable } from "../../support/certificate_cases.ts";
-import { Certified, der } from "../../support/certificates.ts";
+import { Certified } from "../../support/certificates.ts";
 import { encodeConnect, encodeDisconnect } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
 import { servers, write } from "../../support/tls_listeners.ts";
+import {
+  LOOSE_ENCODINGS,
+  openssl,
+  opensslServer,
+  withExtension,
+  withOtherSecret,
+} from "./openssl_peer.ts";
 
-const withExtension = (hex) => (fields) =>
-  fields.with(-1, der(0xa3, der(0x30, der(0x30, Buffer.from(hex, "hex")))));
+const REFUSAL =
+  /certificate is not in strict DER.*does not belong to the peer's key; give the peer a new/;
 
-/** Changes to a version 3 certificate, and whether the runtime still checks the peer's key. */
-const ENCODINGS = [
-  ["no extensions", (fields) => fields.slice(0, -1), true],
-  ["a critical flag that is written as false", withExtension("0603551d1301010004023000"), true],
-  ["a critical flag of 1", withExtension("0603551d1301010104023000"), false],
-  ["a length that is too long", withExtension("0603551d130406308103010100"), false],
-  ["bytes after an extension's value", withExtension("0603551d13040430000500"), false],
+/** Kinds of certificate, and whether a server and a client with one are accepted. */
+const KINDS = [
+  ["no extensions", { rewrite: (fields) => fields.slice(0, -1) }, true, true],
+  ["a critical flag of false", { rewrite: withExtension("0603551d1301010004023000") }, true, true],
+  ["version 1", { version: 1 }, true, false],
+  ["version 1 and an RSA key", { version: 1, algorithm: "rsa" }, true, false],
+  ...Object.entries(LOOSE_ENCODINGS).map(([name, rewrite]) => [name, { rewrite }, false, false]),
 ];
 
-/** OpenSSL compares only the public part of a key with the certificate. */
-function withOtherSecret(pem) {
-  const key = Buffer.from(createPrivateKey(pem).export({ type: "sec1", format: "der" }));
-  key[20] ^= 1;
-  const lines = key.toString("base64").replace(/.{64}/g, "$&\n");
-  return `-----BEGIN EC PRIVATE KEY-----\n${lines}\n-----END EC PRIVATE KEY-----\n`;
-}
-
-function openssl(place, cert, key, args) {
-  const files = ["-cert", write(place, "peer.crt", cert), "-key", write(place, "peer.key", key)];
-  const pipes = { stdin: "piped", stdout: "piped", stderr: "null" };
-  return new Deno.Command("openssl", { args: [...args, ...files], ...pipes }).spawn();
-}
-
-for (const [name, rewrite, isChecked] of ENCODINGS) {
-  Deno.test(`a server whose certificate has ${name} needs its key`, async () => {
-    const place = temporaryPlace();
-    using _ = { [Symbol.dispose]: () => Deno.removeSync(place.directory, { recursive: true }) };
-    const { cert, key } = servers.issue({ commonName: "localhost", rewrite });
-    const outcome = async (key, ...flags) => {
-      const port = freePort();
-      const args = ["s_server", "-accept", `127.0.0.1:${port}`, "-www", ...flags];
-      await using server = openssl(place, cert, key, args);
-      await server.stdin.close();
-      for await (const chunk of server.stdout.values({ preventCancel: true })) {
-        if (Buffer.from(chunk).includes("ACCEPT")) break;
+for (const [name, subject, isAccepted] of KINDS) {
+  Deno.test(`a server whose certificate has ${name} ${isAccepted ? "needs its key" : "is refused"}`, async () => {
+    const { cert, key } = servers.issue({ commonName: "localhost", ...subject });
+    for (const version of ["-tls1_2", "-tls1_3"]) {
+      await using real = await opensslServer(cert, key, version);
+      await using copy = await opensslServer(cert, withOtherSecret(key), version);
+      for (const verify of ["host", "nothing"]) {
+        const connect = async ({ port }) => {
+          const { signal } = new AbortController();
+          (await connectTls({ host: "localhost", port, verify, ca: servers.cert, signal }))
+            .destroy();
+        };
+        if (isAccepted) await connect(real);
+        else await assert.rejects(connect(real), REFUSAL);
+        await assert.rejects(connect(copy), REFUSAL);
       }
-      const { signal } = new AbortController();
-      try {
-        const options = { host: "localhost", port, verify: "host", ca: servers.cert, signal };
-        (await connectTls(options)).destroy();
-        return "connected";
-      } catch (error) {
-        return error.message;
-      } finally {
-        await server.stdout.cancel();
-      }
-    };
-    assert.equal(await outcome(key), "connected");
-    assert.match(await outcome(key, "-tls1_3"), isChecked ? /^connected/ : /allow_unproved_server/);
-    for (const flags of [[], ["-tls1_2"], ["-tls1_3"]]) {
-      assert.match(await outcome(withOtherSecret(key), ...flags), /certificate/);
     }
   });
 }
 
 Deno.test("a copy of a client certificate is refused where the runtime cannot judge its chain", async () => {
   const authority = Certified.authority("plant").writingItsName(printable("Plant"));
-  const devices = ENCODINGS.map(([name, rewrite, isChecked]) => ({
-    ...authority.issue({ commonName: name, rewrite }),
-    name,
-    isChecked,
-  }));
   const own = servers.issue({ commonName: "broker" });
   const port = freePort();
   await using broker = await BrokerProcess.start((place) => {
@@ -91,13 +65,15 @@ Deno.test("a copy of a client certificate is refused where the runtime cannot ju
   });
   const isAdmitted = async (cert, key) => {
     const args = ["s_client", "-quiet", "-connect", `127.0.0.1:${port}`];
-    const client = openssl(broker.place, cert, key, args);
+    const client = openssl(broker.place.directory, cert, key, args);
     const packets = [encodeConnect({ clientId: "device" }), encodeDisconnect()];
     await ReadableStream.from(packets).pipeTo(client.stdin);
     return (await client.output()).stdout[0] === 0x20;
   };
-  for (const { name, cert, key, isChecked } of devices) {
+  for (const [name, subject, , isAccepted] of KINDS) {
+    const { cert, key } = authority.issue({ commonName: name, ...subject });
     assert.equal(await isAdmitted(cert, withOtherSecret(key)), false, name);
-    assert.equal(await isAdmitted(cert, key), isChecked, name);
+    assert.equal(await isAdmitted(cert, key), isAccepted, name);
   }
+  await broker.line(REFUSAL);
 });

@@ -7,7 +7,7 @@ import {
 } from "../../../config/values/postgresql_url.ts";
 import { looksLikePath } from "../../../config/secrets.ts";
 import { awaitFiles } from "../../../platform/file_timeouts.ts";
-import { errorText, type Log } from "../../../platform/log/log.ts";
+import { errorText } from "../../../platform/log/log.ts";
 import { textOf } from "../../../platform/text/file_text.ts";
 import { withoutBlankLines } from "../../../platform/text/secret_text.ts";
 import {
@@ -51,7 +51,6 @@ export interface Target {
   readonly url: PostgresqlUrl;
   readonly passwordFile: string | undefined;
   readonly schema: string;
-  readonly log?: Log;
 }
 
 export interface ConnectionOptions {
@@ -129,7 +128,6 @@ export class PostgresqlConnection implements Runner {
         server,
         parameters,
         this.#abort.signal,
-        target.log,
         (ms) => this.#roundTripMs = Math.max(this.#roundTripMs, ms),
       ),
       channel_binding: parameters.get("channel_binding"),

@@ -5,7 +5,6 @@
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import type { PostgresqlUrl, ServerAddress } from "../../../config/values/postgresql_url.ts";
-import type { Log } from "../../../platform/log/log.ts";
 import { connectTcp } from "../../../platform/net/connect.ts";
 import { runtimeAuthorities, systemAuthorities } from "../../../platform/tls/authorities.ts";
 import { connectTls } from "../../../platform/tls/client.ts";
@@ -39,7 +38,6 @@ export function tlsConnector(
   server: ServerAddress,
   parameters: PostgresqlUrl["parameters"],
   signal: AbortSignal,
-  log: Log | undefined,
   waited: (ms: number) => void,
 ): (() => Promise<Socket>) | undefined {
   const { host, port } = server;
@@ -63,14 +61,10 @@ export function tlsConnector(
   });
   const verifiesChain = mode === "verify-ca" || roots !== undefined;
   const verifiesServer = mode === "verify-full" || verifiesChain;
-  // Channel binding ties the login to the certificate, which is worth nothing without its key.
-  const least = parameters.get("channel_binding") === "require" ? "key" : "nothing";
-  const verify = mode === "verify-full" ? "host" : verifiesChain ? "chain" : least;
+  const verify = mode === "verify-full" ? "host" : verifiesChain ? "chain" : "nothing";
   const ca = verifiesServer
     ? roots ?? `${systemAuthorities()}\n${runtimeAuthorities()}`
     : undefined;
-  const allowUnprovedServer = parameters.get("allow_unproved_server") === "true";
-  const tls = { ca, cert, key, allowUnprovedServer };
   const mayBePlain = !verifiesServer && mode !== "require" && cert === undefined;
   const startTls = (socket: Socket) => requestTls(socket, signal);
   return async () => {
@@ -78,7 +72,7 @@ export function tlsConnector(
       return await connect();
     }
     try {
-      return await connectTls({ host, port, verify, ...tls, signal, connect, startTls, log });
+      return await connectTls({ host, port, verify, ca, cert, key, signal, connect, startTls });
     } catch (error) {
       if (!(error instanceof TlsDeclined && mayBePlain)) throw error;
       declinedAt.set(server, performance.now());
