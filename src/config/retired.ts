@@ -8,7 +8,7 @@ interface RetiredKey {
   /** The path in the schema, with `*` for a name that the user chooses. */
   readonly path: string;
   /** In lower case. */
-  readonly accepted: string;
+  readonly accepted: readonly string[];
   /** What the broker does now. */
   readonly now: string;
 }
@@ -16,29 +16,37 @@ interface RetiredKey {
 export const RETIRED_KEYS: readonly RetiredKey[] = [
   {
     path: "defaults",
-    accepted: "2027",
+    accepted: ["2027"],
     now: "every broker has the same defaults",
   },
   {
     path: "broker.session.resume_at_floor",
-    accepted: "true",
+    accepted: ["true"],
     now: "a session whose unread records were deleted stays, and continues at the oldest record",
   },
   {
     path: "broker.session.replay_added_filters",
-    accepted: "true",
+    accepted: ["true"],
     now: "a filter that a new reader adds in its first 30 seconds begins where that reader began",
   },
   {
     path: "broker.session.skip_per_filter",
-    accepted: "true",
+    accepted: ["true"],
     now: "Retain Handling 2 skips only the stored records of its own filter",
   },
   {
     path: "ingest.include_amqp",
-    accepted: "true",
+    accepted: ["true"],
     now: "tables also store what AMQP clients publish on their topics",
   },
+  // `true` asked for servers with version 1 certificates, and `false` for the proof of their keys.
+  ...["bridges.*", "broker.auth.http", "broker.auth.jwt", "broker.storage.providers.*"].map((
+    section,
+  ) => ({
+    path: `${section}.allow_unproved_server`,
+    accepted: ["true", "false"],
+    now: "every server proves that it holds its key, also with a version 1 certificate in TLS 1.3",
+  })),
 ];
 
 /** @param section the schema path of the key's section, which is empty at the top level */
@@ -49,6 +57,6 @@ export function retiredKey(section: string, name: string): RetiredKey | undefine
 
 /** Returns the error for a retired key's value, or undefined if the value is accepted. */
 export function retiredFault({ accepted, now }: RetiredKey, { value }: MapEntry) {
-  if (value.form === "scalar" && value.text.toLowerCase() === accepted) return undefined;
+  if (value.form === "scalar" && accepted.includes(value.text.toLowerCase())) return undefined;
   return `no longer exists: ${now}; remove it`;
 }

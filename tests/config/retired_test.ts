@@ -47,6 +47,25 @@ for (const [path, accepted, refused] of KEYS) {
   });
 }
 
+Deno.test("allow_unproved_server changes nothing with either value, wherever it stood", () => {
+  const file = (key: string) => `
+    bridges: {hook: {peer: "https://a.example/", topics: [{direction: out, filter: a}], ${key}}}
+    broker:
+      auth:
+        http: {dialect: go-auth, url: "https://a.example/", ${key}}
+        jwt: {jwks_url: "https://a.example/", audience: a, issuer: i, ${key}}
+      storage:
+        providers: {main: {type: postgresql, url: "postgresql://a@a.example/a", ${key}}}`;
+  const plain = loaded(file(""), {});
+  for (const value of [true, false]) {
+    const { settings } = loaded(file(`allow_unproved_server: ${value}`), {});
+    assert.equal(settings.retired.length, 4);
+    assert.deepEqual(changedKeys(plain.settings, settings), []);
+  }
+  const refused = findings(load(file("allow_unproved_server: maybe")));
+  assert.equal(refused.filter((each) => each.includes("every server proves")).length, 4);
+});
+
 Deno.test("no retired key is in the table of keys", () => {
   const paths = new Set(SCHEMA.map(({ path }) => path));
   assert.deepEqual(RETIRED_KEYS.filter(({ path }) => paths.has(path)), []);

@@ -34,8 +34,6 @@ const HONOURED: Readonly<Record<string, ParameterRule>> = {
   sslrootcert: [/^(\/|system$)/, "an absolute path, or system"],
   sslcert: ABSOLUTE,
   sslkey: ABSOLUTE,
-  // libpq lacks this one. It serves the commands that take a URL and no configuration.
-  allow_unproved_server: [/^(true|false)$/, "true or false"],
   keepalives: SWITCH,
   keepalives_idle: NUMBER,
 };
@@ -61,6 +59,8 @@ const WITHOUT_EFFECT: Readonly<Record<string, ParameterRule>> = {
   sslnegotiation: [/^postgres$/, "postgres"],
   ssl_min_protocol_version: [/^TLSv1(\.[12])?$/i, "TLSv1.2, or set the minimum on the server"],
   ssl_max_protocol_version: [/^TLSv1\.3$/i, "TLSv1.3"],
+  // This is a retired key, which commands took in their URL.
+  allow_unproved_server: [/^(true|false)$/, "true or false"],
 };
 
 const RULES = new Map(Object.entries({ ...HONOURED, ...WITHOUT_EFFECT }));

@@ -21,7 +21,7 @@ const PURPOSES = { server: "2b06010505070301", client: "2b06010505070302" };
 
 /**
  * The common names of roots that never vouch for a server, whichever list or file has them. Signing
- * keys below G3 are public (RUSTSEC-2026-0381 and 0382), and Deno has dropped all three. Names also
+ * keys below the last are public (RUSTSEC-2026-0381 and 0382), and Deno has dropped all three. Names also
  * cover a copy of such a root that another authority has signed.
  */
 const DISTRUSTED = ["emSign Root CA - C1", "emSign ECC Root CA - C3", "emSign ECC Root CA - G3"];
