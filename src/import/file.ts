@@ -1,11 +1,11 @@
 /** Reads a file of any size as lines, whether it is gzipped or not. */
-import { Buffer, isUtf8 } from "node:buffer";
+import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { bufferCollector } from "../platform/memory/garbage.ts";
-import { encodingOf, type FileEncoding } from "../platform/text/file_text.ts";
+import { encodingOf, type FileEncoding, fits, NOT_TEXT } from "../platform/text/file_text.ts";
 import { cited, type FileReading, ImportStopped, type LineFormat } from "./reading.ts";
 
 /** As large as the largest payload that a table decodes. */
@@ -20,8 +20,6 @@ const SAMPLE_LINES = 1_000;
 const BEYOND_ASCII = /[\x80-\xff]/;
 
 export class ImportFile {
-  /** The lines of the last pass that do not fit the file's encoding, and the first of them. */
-  garbled: { count: number; readonly first: string } | undefined;
   /** Unless the file is in UTF-16, this is known from the first lines that are not ASCII. */
   #encoding: FileEncoding | undefined;
   /** The uncompressed bytes that the running pass over the file has read. */
@@ -109,7 +107,6 @@ export class ImportFile {
     let utf16: TextDecoder | undefined;
     let rest: string | undefined;
     let isInLine = false;
-    this.garbled = undefined;
     const isRaw = (line: string) => !utf16 && line.length <= longest && BEYOND_ASCII.test(line);
     const decoded = (lines: string[]) =>
       lines.map((line) => {
@@ -146,10 +143,8 @@ export class ImportFile {
     const decoder = new TextDecoder(encoding);
     return (bytes) => {
       const text = decoder.decode(bytes);
-      if (isUtf8(bytes) !== (encoding === "UTF-8")) {
-        (this.garbled ??= { count: 0, first: cited(text) }).count++;
-      }
-      return text;
+      if (fits(bytes, encoding)) return text;
+      throw new ImportStopped(`it ${NOT_TEXT}, or split it at the line ${cited(text)}`);
     };
   }
 

@@ -94,9 +94,8 @@ export class HeaderReader {
     const { documents } = this;
     const dated = rows.filter((cells) => /^\d/.test(cells[date] ?? ""));
     if (this.flags.clockColumn !== undefined) {
-      this.#isClockFirst = 2 * dated.filter((it) =>
-            TIME_OF_DAY.test(it[date])
-          ).length > dated.length;
+      this.#isClockFirst =
+        2 * dated.filter((it) => TIME_OF_DAY.test(it[date])).length > dated.length;
       return;
     }
     if (dated.some((cells) => cells[date].includes(":"))) return;

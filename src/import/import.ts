@@ -103,6 +103,8 @@ export class TableImport {
       // Tags fill the table's levels only where --column asks for it.
       if (templates[1] === written[1]) templates.length = 1;
       if (flags.columns) this.#headings = await headingsOfPoints(file.lines());
+      // A line in another encoding must stop the import before it stores anything.
+      else for await (const _ of file.lines());
     } else throw new ImportStopped(csv.whyNoHeader(sample));
     this.#sameTimes = new SameTimes(this.#documents, this.#format);
     this.#topics = new Topics({ templates, filters });
@@ -132,7 +134,7 @@ export class TableImport {
       }
       report.progress(`${report.stored} rows read`);
     }
-    report.warnings = this.#warnings();
+    report.sameTimes = this.#sameTimes.warnings();
   }
 
   async run(provider: Provider): Promise<void> {
@@ -186,18 +188,10 @@ export class TableImport {
       await committing;
     }
     report.earlier = Math.min(report.earlier, earlier.lines);
-    report.warnings = this.#warnings();
+    report.sameTimes = this.#sameTimes.warnings();
     report.advice = this.#doubts.map((doubt) =>
       `The file is read as in the earlier import. If that is wrong, take it back first: ${doubt}.`
     ).concat(earlier.advice(this.#pass));
-  }
-
-  #warnings(): string[] {
-    const { garbled } = this.file;
-    return this.#sameTimes.warnings().concat(
-      garbled === undefined ? [] : "Lines that seem to have another encoding than the rest, " +
-        `and may be garbled: ${garbled.count}, such as ${garbled.first}.`,
-    );
   }
 
   #stopIfInDoubt(): void {

@@ -18,7 +18,7 @@ export class ImportReport {
   /** The lines that an earlier import of the file has stored. */
   earlier = 0;
   /** The warnings about rows that share their topic and time. */
-  warnings: readonly string[] = [];
+  sameTimes: readonly string[] = [];
   advice: readonly string[] = [];
   #repeats = 0;
   #bad = 0;
@@ -119,7 +119,7 @@ export class ImportReport {
     return [
       `${verb} ${stored} ${stored === 1 ? "row" : "rows"} into ${name}${span}.`,
       ...counts.flatMap(([count, what, more = ""]) => count ? `${what}: ${count}${more}.` : []),
-      ...this.warnings,
+      ...this.sameTimes,
       ...remarks.map(([what, it]) => `${what}: ${it.count}, such as ${it.first}.`),
       ...tags ? [`Tags in neither the topic nor a column, not stored: ${tags}.`] : [],
       ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],

@@ -55,9 +55,15 @@ export function exactTextOf(
   }
   if (encoding !== "windows-1252") return text;
   // Any bytes are valid in this encoding, so its decoder refuses nothing.
-  const isMixed = byteString(bytes).matchAll(/[\x80-\xff]+/g)
-    .some(([run]) => isUtf8(Buffer.from(run, "latin1")));
-  return isMixed || /[^\P{Cc}\s]/u.test(text) ? undefined : text;
+  return !fits(bytes, encoding) || /[^\P{Cc}\s]/u.test(text) ? undefined : text;
+}
+
+/** Returns false if a part of a file that is not in UTF-16 has another encoding than the file. */
+export function fits(bytes: Uint8Array, encoding: FileEncoding): boolean {
+  if (encoding === "UTF-8") return isUtf8(bytes);
+  // A pair such as `ß–` is valid UTF-8 by chance, but no text has `Ã¼`.
+  return byteString(bytes).matchAll(/[\xc2-\xc5][\x80-\xff]+|[\x80-\xff]{3,}/g)
+    .every(([run]) => !isUtf8(Buffer.from(run, "latin1")));
 }
 
 /**
