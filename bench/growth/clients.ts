@@ -137,8 +137,10 @@ export const users: Scene = {
       cost(broker, size, async () => {
         const from = broker.lines.length;
         broker.signal("SIGHUP");
-        await until("the reload", () =>
-          broker.lines.slice(from).some((line) => line.includes('"reloaded')));
+        await until(
+          "the reload",
+          () => broker.lines.slice(from).some((line) => line.includes('"reloaded')),
+        );
       }),
   },
 };

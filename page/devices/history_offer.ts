@@ -112,9 +112,8 @@ function keepHistory(whose: string, choice: Query): void {
       ? {}
       : feed<HistoryOffer>("history offer", withQuery("devices/history", choice));
     const offer = held ??= answer.body;
-    const alerts = offer?.alerts.filter(({ kind, changes }) =>
-      ticked.has(kind) && changes.length > 0
-    ) ?? [];
+    const alerts =
+      offer?.alerts.filter(({ kind, changes }) => ticked.has(kind) && changes.length > 0) ?? [];
     const changes = offer ? [offer, ...alerts].flatMap(({ changes }) => changes) : [];
     return {
       edit: { change: "several", changes },

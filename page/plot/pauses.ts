@@ -169,7 +169,7 @@ export function holdsIn(
   // Nor does one that goes on reporting between its runs, as a fridge's plug does, or idles for hours.
   const reportsRests = (value: number) =>
     stretches.reduce((sum, own) => sum + sampledBetweenMs(own, usualMs, 2 * Math.abs(value)), 0) >
-      Math.max(HOUR_MS, BETWEEN_RUNS_SHARE * reportedMs);
+    Math.max(HOUR_MS, BETWEEN_RUNS_SHARE * reportedMs);
   const reportsIdle = (value: number) =>
     stretches.some((own) => sampledMs(own, usualMs, 2 * Math.abs(value)) > LONGEST_DELAY_MS);
   const isSampled = (value: number) =>

@@ -177,10 +177,12 @@ export class Installation {
         this.#disputed.push({ line, listener: section! });
       }
       if (section !== undefined) section.lines.push(line);
-      else {move.note(
+      else {
+        move.note(
           line,
           `stands before any ${key.scope} of its file and is passed over; move it below one`,
-        );}
+        );
+      }
     }
   }
 

@@ -559,10 +559,11 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
 
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};
-    refusedConnection(this.#broker.context, { clientId, user, topic, address: this.address }, {
-      code,
-      reason,
-    });
+    refusedConnection(
+      this.#broker.context,
+      { clientId, user, topic, address: this.address },
+      { code, reason },
+    );
   }
 
   end(closeReason: CloseReason): void {

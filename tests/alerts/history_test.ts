@@ -39,17 +39,20 @@ Deno.test("K32 K33 the history has each ended alert for those who saw it, also a
   assert.deepEqual(await site.history("table=radio"), [all[1]]);
   assert.deepEqual(await site.history("rule=open&topic=doors/shed"), [all[0]]);
   const { rows, total } = await site.answer("alerts/history?page=2&page_size=2");
-  assert.deepEqual([total, rows], [3, [{
-    rule: "open",
-    title: "Door",
-    topic: "doors/barn",
-    table: "doors",
-    value_column: "open",
-    text: fired.text,
-    since: fired.since,
-    until: resolved.since,
-    ended: "resolved",
-  }]]);
+  assert.deepEqual(
+    [total, rows],
+    [3, [{
+      rule: "open",
+      title: "Door",
+      topic: "doors/barn",
+      table: "doors",
+      value_column: "open",
+      text: fired.text,
+      since: fired.since,
+      until: resolved.since,
+      ended: "resolved",
+    }]],
+  );
 });
 
 Deno.test("K32 a device's history goes with its rows, whether its rule is in force or not", async () => {
@@ -77,9 +80,11 @@ Deno.test("K32 a device's history goes with its rows, whether its rule is in for
 
 Deno.test("K32 the history keeps 1,000 entries, 200 of a rule and 20 of an alert", () => {
   const notes = new Map();
-  const history = new AlertHistory({ noteBeside: (_owner, key, note) => notes.set(key, note) }, {
-    running: () => 0,
-  }, () => Infinity);
+  const history = new AlertHistory(
+    { noteBeside: (_owner, key, note) => notes.set(key, note) },
+    { running: () => 0 },
+    () => Infinity,
+  );
   const add = (rule: string, count: number, topicOf = (n: number) => `${n}`) => {
     for (let n = 0; n < count; n++) {
       history.add({ rule, topic: topicOf(n), text: "", until: n }, "");

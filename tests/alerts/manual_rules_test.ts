@@ -57,11 +57,14 @@ Deno.test("the freezer fires after ten minutes above its limit, and is resolved 
     "81 zigbee2mqtt/freezer resolved",
   ]);
   const { value, since, text } = told[0];
-  assert.deepEqual({ value, since, text }, {
-    value: -8.5,
-    since: new Date(site.began + 10 * MINUTE).toISOString(),
-    text: "Alert freezer: temperature of zigbee2mqtt/freezer is -8.5, above -12 for 10m.",
-  });
+  assert.deepEqual(
+    { value, since, text },
+    {
+      value: -8.5,
+      since: new Date(site.began + 10 * MINUTE).toISOString(),
+      text: "Alert freezer: temperature of zigbee2mqtt/freezer is -8.5, above -12 for 10m.",
+    },
+  );
 });
 
 Deno.test("a leak fires at once for each device, is repeated after twelve hours, and can be dismissed", async () => {

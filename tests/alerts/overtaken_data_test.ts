@@ -32,11 +32,13 @@ const DEAD: Record<string, Step[]> = {
   "a busy node": backlog(40, 37),
   "a long pause before the death": backlog(3, 1, 200),
   "a repeat": [BIRTH, ["DDATA", -9, 2], ["DDATA", -8, 3], ["DDEATH", 0, 4], ["DDATA", -9, 2]],
-  "two deaths": [BIRTH, ["DDEATH", -50, 200], ["DBIRTH", -40, 201], ["DDEATH", 0, 202], [
-    "DDATA",
-    -60,
-    2,
-  ]],
+  "two deaths": [
+    BIRTH,
+    ["DDEATH", -50, 200],
+    ["DBIRTH", -40, 201],
+    ["DDEATH", 0, 202],
+    ["DDATA", -60, 2],
+  ],
 };
 
 const ALIVE: Record<string, Step[]> = {

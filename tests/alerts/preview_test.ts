@@ -56,10 +56,12 @@ const MESSAGES = fc.array(
 const RULES = fc.record({
   table: oneOf("dated", "keys"),
   level: oneOf("+", "+", "a"),
-  naming: oneOf({}, { by: "id" }, { by: "id", devices: ["x", 7] }, {
-    by: "id",
-    devices: ["y", "007"],
-  }),
+  naming: oneOf(
+    {},
+    { by: "id" },
+    { by: "id", devices: ["x", 7] },
+    { by: "id", devices: ["y", "007"] },
+  ),
   condition: oneOf(
     { value: "v", above: "50" },
     { value: "v", above: "60", below: "2" },

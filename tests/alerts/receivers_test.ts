@@ -143,9 +143,10 @@ Deno.test("K24 like an alert, a test reaches a webhook while storage refuses it"
 
 Deno.test("K24 a refused test expires, also in a channel", async () => {
   using receiver = Object.assign(new Receiver(), { answer: () => 400 });
-  await using server = await start({ phone: receiver.webhook(ALL) }, {
-    channels: `told: {type: append, filter: "${ALL}"}`,
-  });
+  await using server = await start(
+    { phone: receiver.webhook(ALL) },
+    { channels: `told: {type: append, filter: "${ALL}"}` },
+  );
   await server.answer("alerts/test", "POST");
   await statusWhen(server, ({ receivers }) => receivers[0].test.reason);
   await until("its end", async () => {
@@ -174,18 +175,21 @@ Deno.test("a subscriber whom the ACL denies the alerts is no receiver, and none 
   using explorer = await WireClient.connected(server.port);
   await subscribed(explorer, "$SYS/#");
   for (
-    const [topic, total, received] of [["$SYS/#", 1, [true, true]], ["$SYS/alerts/hot/#", 1, [
-      true,
-      false,
-    ]], ["$SYS/broker/#", 0, [false, false]]]
+    const [topic, total, received] of [
+      ["$SYS/#", 1, [true, true]],
+      ["$SYS/alerts/hot/#", 1, [
+        true,
+        false,
+      ]],
+      ["$SYS/broker/#", 0, [false, false]],
+    ]
   ) {
     allow(topic);
     await server.reload({});
     const { receivers_total, rules, is_forwarded } = await server.answer("alerts/status");
-    assert.deepEqual([receivers_total, rules.map(({ is_received }) => is_received), is_forwarded], [
-      total,
-      received,
-      false,
-    ]);
+    assert.deepEqual(
+      [receivers_total, rules.map(({ is_received }) => is_received), is_forwarded],
+      [total, received, false],
+    );
   }
 });

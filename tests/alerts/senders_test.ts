@@ -174,10 +174,10 @@ Deno.test("K17 a metric that has the name of a mark is none", async () => {
   );
   const rows = async (query: string) => (await site.get(`ingest/edge/${query}by=_sender`)).rows;
   assert.deepEqual((await rows("last?values=temp&")).map(({ temp }) => temp), [21, 20]);
-  assert.deepEqual((await rows("devices?")).map(({ temp, _dead }) => [temp, Boolean(_dead)]), [[
-    21,
-    false,
-  ], [20, true]]);
+  assert.deepEqual((await rows("devices?")).map(({ temp, _dead }) => [temp, Boolean(_dead)]), [
+    [21, false],
+    [20, true],
+  ]);
 });
 
 Deno.test("N35 deaths, and births with the same metrics, wait for a commit", async () => {

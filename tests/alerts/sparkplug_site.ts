@@ -14,14 +14,17 @@ export const HOT = { table: "edge", value: "temp", above: 80 };
 export const DEAD = { table: "edge", topic: "spBv1.0/+/NDEATH/+", value: "kind", equals: "NDEATH" };
 
 export function siteWith(rules: object, options?: SiteOptions, keys: object = {}) {
-  return AlertSite.start({ rules }, {
-    ...options,
-    edit({ ingest }) {
-      ingest.routes.push({ ...ROUTE, ...keys });
-      // Stored files are opened long after they were made.
-      for (const route of ingest.routes) route.retention_period = "none";
+  return AlertSite.start(
+    { rules },
+    {
+      ...options,
+      edit({ ingest }) {
+        ingest.routes.push({ ...ROUTE, ...keys });
+        // Stored files are opened long after they were made.
+        for (const route of ingest.routes) route.retention_period = "none";
+      },
     },
-  });
+  );
 }
 
 /** Only a node has the metric bdSeq, so `value` is that for a node's birth and death. */

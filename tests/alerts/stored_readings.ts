@@ -14,14 +14,17 @@ export async function assertStoredReadings(options: SiteOptions): Promise<void> 
     plain: { table: "plain", value: "metrics.Temp", above: 80 },
   };
   const columns = { timestamp: "TIMESTAMP", temp: { type: "INTEGER", from: "metrics.Temp" } };
-  await using site = await AlertSite.start({ rules }, {
-    ...options,
-    edit: ({ ingest }) =>
-      ingest.routes.push(
-        { filter: "spBv1.0/g/NDATA/#", table: "dated", payload: "sparkplug", columns },
-        { filter: "spBv1.0/g/NDATA/#", table: "plain", payload: "sparkplug" },
-      ),
-  });
+  await using site = await AlertSite.start(
+    { rules },
+    {
+      ...options,
+      edit: ({ ingest }) =>
+        ingest.routes.push(
+          { filter: "spBv1.0/g/NDATA/#", table: "dated", payload: "sparkplug", columns },
+          { filter: "spBv1.0/g/NDATA/#", table: "plain", payload: "sparkplug" },
+        ),
+    },
+  );
   const began = Date.now();
   const send = (name: string, temp: number, times: number[], historical?: 1) => {
     const samples = times.map((at) => ({ name: "Temp", type: INT32, int: temp, at, historical }));

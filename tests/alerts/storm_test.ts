@@ -20,11 +20,10 @@ Deno.test("K32 a storm keeps within the bounds of the history, and evicts nothin
   assert.equal((await site.news()).length, 1_001);
   await site.restart();
   const { rows, total } = await site.answer("alerts/history?page_size=500");
-  assert.deepEqual([total, rows[0].text, rows[200].rule], [
-    201,
-    "Alert open: 4000 more firing, besides the first 1000.",
-    "warm",
-  ]);
+  assert.deepEqual(
+    [total, rows[0].text, rows[200].rule],
+    [201, "Alert open: 4000 more firing, besides the first 1000.", "warm"],
+  );
   assert.equal(site.sql("SELECT 1 FROM latest_values WHERE topic LIKE 'ended/%'").length, 201);
 });
 

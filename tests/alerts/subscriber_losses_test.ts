@@ -126,10 +126,11 @@ for (const filter of ["a", SHARE]) {
 
 Deno.test("a loss just before a kill is told a day later, also from full storage", async () => {
   for (
-    const [options, cause] of [[SMALL_QUEUES, away(7, "a")], [SMALL_STORAGE, away(120, "a")], [
-      SMALL_STORAGE,
-      withNothingToEvict("a"),
-    ]]
+    const [options, cause] of [
+      [SMALL_QUEUES, away(7, "a")],
+      [SMALL_STORAGE, away(120, "a")],
+      [SMALL_STORAGE, withNothingToEvict("a")],
+    ]
   ) {
     await using site = await Site.open(options);
     await cause(site);

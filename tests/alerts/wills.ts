@@ -22,11 +22,14 @@ export async function dies(site: AlertSite, topic: string, said: object) {
 }
 
 export function siteWithLinks(rules: object, options?: SiteOptions) {
-  return AlertSite.start({ rules }, {
-    ...options,
-    edit: ({ ingest }) =>
-      ingest.routes.push(LINKS, { filter: "hubs/+", table: "links", each: "items" }),
-  });
+  return AlertSite.start(
+    { rules },
+    {
+      ...options,
+      edit: ({ ingest }) =>
+        ingest.routes.push(LINKS, { filter: "hubs/+", table: "links", each: "items" }),
+    },
+  );
 }
 
 export async function assertWillsOutrank(options?: SiteOptions) {

@@ -194,10 +194,12 @@ Deno.test("a login that may only connect binds every topic, until the file says 
   await using house = await AmqpHouse.open();
   using ann = await house.client({ user: "ann" });
   await ann.declare("q");
-  const files: Record<string, string[]>[] = [{ ann: [] }, { ann: [MINE] }, {
-    ann: [],
-    bob: ["{amqp: b, allow: [read]}"],
-  }, { bob: [] }];
+  const files: Record<string, string[]>[] = [
+    { ann: [] },
+    { ann: [MINE] },
+    { ann: [], bob: ["{amqp: b, allow: [read]}"] },
+    { bob: [] },
+  ];
   for (const [i, users] of files.entries()) {
     grant(house, users);
     assert.equal(await outcomes(ann, toTopics("#")), i === 0 ? "+" : "-");

@@ -53,27 +53,35 @@ const CASES: readonly Case[] = [
     mixed: bad("the password is wrong"),
     open: { user: "" },
   }],
-  ["an unknown user is refused likewise", { user: "bob", password: "pw" }, {
-    closed: bad("no such user"),
-    mixed: bad("no such user"),
-    open: { user: "" },
-  }],
-  ["a name without a password is refused", { user: "alice" }, {
-    closed: bad("no password was offered"),
-    mixed: bad("no password was offered"),
-    open: { user: "" },
-  }],
-  ["no name at all", {}, {
-    closed: bad("no user name was offered"),
-    mixed: { user: "" },
-    open: { user: "" },
-    certificates: bad("no user name was offered"),
-  }],
-  ["a password without a name is no name", { password: "pw" }, {
-    closed: bad("no user name was offered"),
-    mixed: { user: "" },
-    open: { user: "" },
-  }],
+  [
+    "an unknown user is refused likewise",
+    { user: "bob", password: "pw" },
+    { closed: bad("no such user"), mixed: bad("no such user"), open: { user: "" } },
+  ],
+  [
+    "a name without a password is refused",
+    { user: "alice" },
+    {
+      closed: bad("no password was offered"),
+      mixed: bad("no password was offered"),
+      open: { user: "" },
+    },
+  ],
+  [
+    "no name at all",
+    {},
+    {
+      closed: bad("no user name was offered"),
+      mixed: { user: "" },
+      open: { user: "" },
+      certificates: bad("no user name was offered"),
+    },
+  ],
+  [
+    "a password without a name is no name",
+    { password: "pw" },
+    { closed: bad("no user name was offered"), mixed: { user: "" }, open: { user: "" } },
+  ],
   ["a proved name stands, whatever the CONNECT says", {
     proved: "cn=1 é",
     user: "alice",
@@ -84,31 +92,39 @@ const CASES: readonly Case[] = [
     open: { user: "cn=1 é" },
     certificates: { user: "cn=1 é" },
   }],
-  ["a proved name with a control character is refused", { proved: "a\x7fb" }, {
-    closed: bad("the name holds a control character"),
-    mixed: bad("the name holds a control character"),
-    open: bad("the name holds a control character"),
-  }],
-  ["so is an offered one", { user: "a\x01", password: "pw" }, {
-    closed: bad("the name holds a control character"),
-    open: bad("the name holds a control character"),
-  }],
-  ["and one with NUL", { proved: "\0" }, {
-    open: bad("the name holds a control character"),
-  }],
-  ["an empty name without a password is anonymous", { user: "" }, {
-    closed: bad("no password was offered"),
-    mixed: { user: "" },
-  }],
-  ["so is one with an empty password", { user: "", password: "" }, {
-    closed: bad("no such user"),
-    mixed: { user: "" },
-  }],
-  ["an empty offered name is checked like any other", { user: "", password: "pw" }, {
-    closed: bad("no such user"),
-    mixed: bad("no such user"),
-    open: { user: "" },
-  }],
+  [
+    "a proved name with a control character is refused",
+    { proved: "a\x7fb" },
+    {
+      closed: bad("the name holds a control character"),
+      mixed: bad("the name holds a control character"),
+      open: bad("the name holds a control character"),
+    },
+  ],
+  [
+    "so is an offered one",
+    { user: "a\x01", password: "pw" },
+    {
+      closed: bad("the name holds a control character"),
+      open: bad("the name holds a control character"),
+    },
+  ],
+  ["and one with NUL", { proved: "\0" }, { open: bad("the name holds a control character") }],
+  [
+    "an empty name without a password is anonymous",
+    { user: "" },
+    { closed: bad("no password was offered"), mixed: { user: "" } },
+  ],
+  [
+    "so is one with an empty password",
+    { user: "", password: "" },
+    { closed: bad("no such user"), mixed: { user: "" } },
+  ],
+  [
+    "an empty offered name is checked like any other",
+    { user: "", password: "pw" },
+    { closed: bad("no such user"), mixed: bad("no such user"), open: { user: "" } },
+  ],
 ];
 
 const LISTENERS = { closed: CLOSED, mixed: MIXED, open: OPEN, certificates: CERTIFICATES };

@@ -115,10 +115,11 @@ Deno.test("each cloud recipe of the manual carries data and commands within the 
   const server = authority.issue({ commonName: "localhost", dns: ["localhost"] });
   const own = authority.issue({ commonName: "north" });
   for (
-    const [name, text] of [["ca.pem", authority.cert], ["north.pem", own.cert], [
-      "north.key",
-      own.key,
-    ]]
+    const [name, text] of [
+      ["ca.pem", authority.cert],
+      ["north.pem", own.cert],
+      ["north.key", own.key],
+    ]
   ) {
     Deno.writeTextFileSync(`${place.directory}/${name}`, text);
   }

@@ -176,9 +176,12 @@ Deno.test("a reload adds, widens and removes bridges, and a rule can be moved", 
 
   await healed(site);
   const seek = (more: object) => site.act("seek-bridge", { bridge: "up", ...more });
-  const wrong = [{ to: "soon" }, { to: 0, filter: "x" }, { to: 0, channel: "state" }, {
-    to: 9_999,
-  }];
+  const wrong = [
+    { to: "soon" },
+    { to: 0, filter: "x" },
+    { to: 0, channel: "state" },
+    { to: 9_999 },
+  ];
   assert.deepEqual(await Promise.all(wrong.map(seek)), [400, 404, 404, 409]);
   await publish(site, "log/last=1");
   await far.upTo(["log/last=1"]);

@@ -160,14 +160,17 @@ class Gateway {
       heldKey: (topic) => KEYS[topic],
       owedKey: (topic) => KEYS[topic],
     };
-    const view = Object.defineProperties({}, {
-      position: { get: () => this.position },
-      stored: { get: () => this.disk.position },
-      queuedTo: { get: () => this.queuedTo },
-      floor: { get: () => this.disk.floor },
-      end: { get: () => this.disk.log.length },
-      held: { get: () => Array.from(this.held, ([topic, offset]) => ({ topic, offset })) },
-    });
+    const view = Object.defineProperties(
+      {},
+      {
+        position: { get: () => this.position },
+        stored: { get: () => this.disk.position },
+        queuedTo: { get: () => this.queuedTo },
+        floor: { get: () => this.disk.floor },
+        end: { get: () => this.disk.log.length },
+        held: { get: () => Array.from(this.held, ([topic, offset]) => ({ topic, offset })) },
+      },
+    );
     const start = { hasPosition: disk.position !== undefined, takenFrom };
     this.progress = new SentProgress(view, terms, stored(disk.note), start);
     this.save();

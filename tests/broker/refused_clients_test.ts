@@ -8,10 +8,13 @@ Deno.test("a client has one row: refusals add up, the rest is of the latest", ()
   refused.add("c", "ada", "quota exceeded", 1n, 100);
   refused.add("c", "", "not authorized", 2n, 100);
   refused.add("", "ada", "malformed packet", 3n, 100);
-  assert.deepEqual([...refused.values()], [
-    { clientId: "c", count: 2, user: "", reason: "not authorized", lastSeen: 2n },
-    { clientId: "", count: 1, user: "ada", reason: "malformed packet", lastSeen: 3n },
-  ]);
+  assert.deepEqual(
+    [...refused.values()],
+    [
+      { clientId: "c", count: 2, user: "", reason: "not authorized", lastSeen: 2n },
+      { clientId: "", count: 1, user: "ada", reason: "malformed packet", lastSeen: 3n },
+    ],
+  );
   assert.equal(refused.untracked, 0);
 });
 

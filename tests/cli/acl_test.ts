@@ -41,29 +41,33 @@ async function run(
 ) {
   const present: Record<string, string> = { "/c.yaml": CONFIGURATION, "/acl.yaml": ACL, ...files };
   const outcome = { stdout: "", stderr: "" };
-  const code = await aclCommand({ kind: "acl", file: "/c.yaml", user, clientId, json }, {
-    stdout: (text) => outcome.stdout += text,
-    stderr: (text) => outcome.stderr += text,
-    input: {
-      async *lines() {
-        assert.ok(input !== undefined, "standard input was read");
-        for (const line of input) {
-          if (line === "too long") throw new LineTooLong("a line is too long");
-          yield await Promise.resolve(line);
-        }
+  const code = await aclCommand(
+    { kind: "acl", file: "/c.yaml", user, clientId, json },
+    {
+      stdout: (text) => outcome.stdout += text,
+      stderr: (text) => outcome.stderr += text,
+      input: {
+        async *lines() {
+          assert.ok(input !== undefined, "standard input was read");
+          for (const line of input) {
+            if (line === "too long") throw new LineTooLong("a line is too long");
+            yield await Promise.resolve(line);
+          }
+        },
+        secrets: () => assert.fail("a password was asked for"),
       },
-      secrets: () => assert.fail("a password was asked for"),
-    },
-    options: {
-      ...DEFAULT_LOAD_OPTIONS,
-      readFile: (path) => {
-        if (present[path] === undefined) {
-          throw new Deno.errors.NotFound("No such file (os error 2)");
-        }
-        return new TextEncoder().encode(present[path]);
+      options: {
+        ...DEFAULT_LOAD_OPTIONS,
+        readFile: (path) => {
+          if (present[path] === undefined) {
+            throw new Deno.errors.NotFound("No such file (os error 2)");
+          }
+          return new TextEncoder().encode(present[path]);
+        },
       },
     },
-  }, isTerminal);
+    isTerminal,
+  );
   return { code, ...outcome };
 }
 
@@ -225,11 +229,10 @@ Deno.test("without an ACL file one sentence, and no user is read", async () => {
   const files = { "/c.yaml": CONFIGURATION.replace(", acl_file: /acl.yaml", "") };
   for (const user of [undefined, "anna"]) {
     const outcome = await run({ user, files });
-    assert.deepEqual([outcome.code, outcome.stdout, outcome.stderr], [
-      0,
-      "/c.yaml: names no acl_file, so whoever is admitted may do everything\n",
-      "",
-    ]);
+    assert.deepEqual(
+      [outcome.code, outcome.stdout, outcome.stderr],
+      [0, "/c.yaml: names no acl_file, so whoever is admitted may do everything\n", ""],
+    );
     const json = await run({ user, files, json: true });
     assert.equal(json.stdout, '{"acl_file":null,"everything_allowed":true}\n');
   }
@@ -252,10 +255,10 @@ Deno.test("what is wrong with either file is told in full, and nothing else is p
     user: "a",
     files: { "/c.yaml": CONFIGURATION.replace("/acl.yaml", "/gone.yaml") },
   });
-  assert.deepEqual([missing.code, missing.stderr], [
-    1,
-    "saguin: /gone.yaml: cannot be read: No such file\n",
-  ]);
+  assert.deepEqual(
+    [missing.code, missing.stderr],
+    [1, "saguin: /gone.yaml: cannot be read: No such file\n"],
+  );
 });
 
 Deno.test("a line of standard input that does not end ends the command", async () => {

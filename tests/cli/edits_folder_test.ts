@@ -8,9 +8,10 @@ Deno.test("a strict check warns if the page could not save, and still passes", a
   const { directory } = place;
   const warningOf = async (editsFile: string, flags = ["--strict"]) => {
     const listen = `{tcp: {address: 127.0.0.1:${freePort()}}}`;
-    const text = configurationText({ ...place, database: `${directory}/data/saguin.db` }, {
-      broker: `operations: {edits_file: ${editsFile}, listen: ${listen}}`,
-    });
+    const text = configurationText(
+      { ...place, database: `${directory}/data/saguin.db` },
+      { broker: `operations: {edits_file: ${editsFile}, listen: ${listen}}` },
+    );
     Deno.writeTextFileSync(`${directory}/saguin.yaml`, text);
     const { code, stderr } = await command([
       "--check-config",

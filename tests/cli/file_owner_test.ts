@@ -46,10 +46,12 @@ Deno.test(
         assert.deepEqual(foreign(path), [], flag);
         // A restore replaces what it has just made.
         if (flag === "--restore") await stepsOf(command);
-        else {await killedAt(
+        else {
+          await killedAt(
             steps.lastIndexOf("statement"),
             command.with(2, `${command[2]}.killed`),
-          );}
+          );
+        }
         assert.deepEqual(foreign(path), [], `${flag}, for the second time`);
       }
     }),

@@ -9,10 +9,11 @@ type Flag = "snapshots-to-sqlite" | "sqlite-to-snapshots";
 
 async function run(flag: Flag, from: string, into: string) {
   const outcome = { stdout: "", stderr: "" };
-  const code = await migrate({ kind: "migrate", flag, from, into }, {
-    stdout: (text) => outcome.stdout += text,
-    stderr: (text) => outcome.stderr += text,
-  }, false);
+  const code = await migrate(
+    { kind: "migrate", flag, from, into },
+    { stdout: (text) => outcome.stdout += text, stderr: (text) => outcome.stderr += text },
+    false,
+  );
   return { code, ...outcome };
 }
 
@@ -77,11 +78,10 @@ Deno.test("a migration of sessions alone lists them and ends with 0", () =>
     const log = state.channels.find(({ name }) => name === "$saguin/broadcast")!;
     await writeSnapshots(`${path}/from`, { ...state, channels: [{ ...log, records: [] }] });
     for (
-      const [flag, from, into] of [["snapshots-to-sqlite", "from", "a.db"], [
-        "sqlite-to-snapshots",
-        "a.db",
-        "back",
-      ]] as const
+      const [flag, from, into] of [
+        ["snapshots-to-sqlite", "from", "a.db"],
+        ["sqlite-to-snapshots", "a.db", "back"],
+      ] as const
     ) {
       assert.deepEqual(await run(flag, `${path}/${from}`, `${path}/${into}`), {
         code: 0,

@@ -52,10 +52,10 @@ Deno.test("a configuration that is a FIFO, a device or a directory is refused by
     }
   }
   const passwd = await runToEnd(["--passwd", "list", `${directory}/fifo`]);
-  assert.deepEqual([passwd.code, passwd.stderr], [
-    1,
-    `saguin: ${directory}/fifo: it is a FIFO, not a file\n`,
-  ]);
+  assert.deepEqual(
+    [passwd.code, passwd.stderr],
+    [1, `saguin: ${directory}/fifo: it is a FIFO, not a file\n`],
+  );
 });
 
 Deno.test("--check-config tells of every named file that is none, at its key", async () => {

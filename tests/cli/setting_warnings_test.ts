@@ -115,8 +115,7 @@ Deno.test("the start and the page warn too, until the new provider has data", as
   assert.doesNotMatch(await warnings(broker.configurationPath), /starts empty/);
 });
 
-const COMPLETE = (more: string, provider = "") =>
-  `broker:
+const COMPLETE = (more: string, provider = "") => `broker:
   id: a
   mqtt: {listen: {tcp: {address: "127.0.0.1:1883"}}}
   storage:

@@ -145,11 +145,10 @@ Deno.test("two sockets on one cleaned path are refused, a directory too", () => 
     mqtt("listen:", '  unix: {path: "@saguin", mode: "0600", proxy_protocol: true}'),
   );
   assert.ok(listener.kind === "unix");
-  assert.deepEqual([listener.socket, listener.mode, listener.proxyProtocol], [
-    "@saguin",
-    0o600,
-    true,
-  ]);
+  assert.deepEqual(
+    [listener.socket, listener.mode, listener.proxyProtocol],
+    ["@saguin", 0o600, true],
+  );
 });
 
 Deno.test("keys of another kind of listener are refused with where they belong", () => {

@@ -24,10 +24,11 @@ function table(count: number, type: string, unique = false): BrokerOptions {
 
 Deno.test("a URL names several hosts, addresses and socket folders", () => {
   assert.deepEqual(readUrl("postgres://a%40b:p%2Fw@one,[::1]:6432,%2Frun%2Fpg/d?sslmode=require"), {
-    servers: [{ host: "one", port: 5432 }, { host: "::1", port: 6432 }, {
-      host: "/run/pg",
-      port: 5432,
-    }],
+    servers: [
+      { host: "one", port: 5432 },
+      { host: "::1", port: 6432 },
+      { host: "/run/pg", port: 5432 },
+    ],
     user: "a@b",
     password: "p/w",
     database: "d",

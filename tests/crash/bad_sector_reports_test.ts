@@ -37,9 +37,11 @@ Deno.test("the reports of a bad sector", { ignore: !canFailReads }, async (test)
 
   await test.step("S341 lost commits are reported if a bad block follows a garbled one", async () => {
     const at = log.length >> 1;
-    await given([killed, log.slice().fill(7, at, at + 40)], { at: log.length - 2 * BLOCK }, {
-      providerKeys: "on_damage: keep",
-    });
+    await given(
+      [killed, log.slice().fill(7, at, at + 40)],
+      { at: log.length - 2 * BLOCK },
+      { providerKeys: "on_damage: keep" },
+    );
     await broker.startAgain();
     assert.match(logged(), /the last commits of a -wal file are lost/);
   });

@@ -149,10 +149,12 @@ Deno.test("S365 a read that fails once is no damage", { ignore: !hasCompiler }, 
   await compileFailingReads(directory);
   const [sound, once] = [Deno.readFileSync(database), `${directory}/once`];
   // These are first read by the opening, by the start's check, for a publish and for a reader.
-  const pages = [["sqlite_schema", 0], ["sqlite_autoindex_sessions_1", 0], ["records", -1], [
-    "records",
-    2,
-  ]] as const;
+  const pages = [
+    ["sqlite_schema", 0],
+    ["sqlite_autoindex_sessions_1", 0],
+    ["records", -1],
+    ["records", 2],
+  ] as const;
   for (const [tree, index] of pages) {
     Deno.writeFileSync(database, sound);
     Deno.writeTextFileSync(once, "");

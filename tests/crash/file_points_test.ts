@@ -133,9 +133,10 @@ Deno.test("X30 another broker's refused start, killed at any moment, leaves the 
 
 Deno.test("X34 two providers that went back to moments of their own agree with each other at the start", async () => {
   const two = (name: string) => (place: Place): string =>
-    configurationText({ ...place, database: `${place.directory}/sessions-${name}.db` }, {
-      channels: `${CHANNELS}\n  storage: records`,
-    }).replace(
+    configurationText(
+      { ...place, database: `${place.directory}/sessions-${name}.db` },
+      { channels: `${CHANNELS}\n  storage: records` },
+    ).replace(
       "      store:\n",
       `      records: {type: sqlite, file_path: ${place.directory}/records-${name}.db}\n` +
         "      store:\n",

@@ -20,10 +20,10 @@ async function makeSources(path: string): Promise<void> {
 }
 
 for (
-  const [flag, source] of [["--snapshots-to-sqlite", "snapshots"], [
-    "--sqlite-to-snapshots",
-    "source.db",
-  ]]
+  const [flag, source] of [
+    ["--snapshots-to-sqlite", "snapshots"],
+    ["--sqlite-to-snapshots", "source.db"],
+  ]
 ) {
   Deno.test(`Z1 ${flag} leaves nothing on a full disk, and can be run again`, () =>
     inDirectory(async (path) => {

@@ -30,10 +30,13 @@ Deno.test("a full disk refuses publishes, loses nothing that was acknowledged, a
   const operations = freePort();
   await using broker = await BrokerProcess.start(
     (place) =>
-      configurationText({ ...place, database: `${place.directory}/disk/broker.db` }, {
-        broker: `operations:\n  listen:\n    tcp:\n      address: 127.0.0.1:${operations}`,
-        channels: "plant:\n  type: append",
-      }),
+      configurationText(
+        { ...place, database: `${place.directory}/disk/broker.db` },
+        {
+          broker: `operations:\n  listen:\n    tcp:\n      address: 127.0.0.1:${operations}`,
+          channels: "plant:\n  type: append",
+        },
+      ),
     undefined,
     (directory) => {
       Deno.mkdirSync(`${directory}/disk`);

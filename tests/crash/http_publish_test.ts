@@ -5,10 +5,13 @@ import { until } from "../support/wait.ts";
 
 Deno.test("an answered HTTP publish survives SIGKILL, at the offset that it was told", async () => {
   // Commits wait, so that an answer which left before its commit would be lost by the kill.
-  await using gateway = await Gateway.start({}, {
-    provider: "sqlite",
-    providerKeys: "publish_commit_interval: 20ms\npublish_commit_max_records: 1000",
-  });
+  await using gateway = await Gateway.start(
+    {},
+    {
+      provider: "sqlite",
+      providerKeys: "publish_commit_interval: 20ms\npublish_commit_max_records: 1000",
+    },
+  );
   const { broker } = gateway.guarded;
   const answered = new Map<string, number | undefined>();
   let sent = 0;
@@ -18,13 +21,14 @@ Deno.test("an answered HTTP publish survives SIGKILL, at the offset that it was 
       while (killing === undefined) {
         const topic = `${["log", "state", "retained"][i % 3]}/${++sent}`;
         const message = JSON.stringify({ topic, payload: topic, retain: true });
-        const answer = await (i < 3
-          ? gateway.post(`/v1/topics/${topic}?retain=true`, topic)
-          : gateway.post("/api/v5/publish", message)).catch((error) => {
-            if (killing === undefined) {
-              throw error;
-            }
-          });
+        const answer =
+          await (i < 3
+            ? gateway.post(`/v1/topics/${topic}?retain=true`, topic)
+            : gateway.post("/api/v5/publish", message)).catch((error) => {
+              if (killing === undefined) {
+                throw error;
+              }
+            });
         if (answer === undefined) {
           return;
         }

@@ -14,11 +14,14 @@ type Kind = "memory" | "sqlite";
 
 function configuration(kind: Kind, at?: string): (place: Place) => string {
   return (place) =>
-    configurationText({ ...place, database: at ?? place.database }, {
-      provider: kind,
-      channels: CHANNELS,
-      ...(kind === "memory" && { snapshotDir: at ?? `${place.directory}/snapshots` }),
-    });
+    configurationText(
+      { ...place, database: at ?? place.database },
+      {
+        provider: kind,
+        channels: CHANNELS,
+        ...(kind === "memory" && { snapshotDir: at ?? `${place.directory}/snapshots` }),
+      },
+    );
 }
 
 async function withPlace(use: (place: Place) => Promise<void>): Promise<void> {
@@ -78,9 +81,10 @@ Deno.test("Z2 a directory copied after a kill starts elsewhere, lock files and a
     const kept = `${place.directory}/kept`;
     Deno.mkdirSync(kept);
     const both = (at: string): (place: Place) => string => (place) =>
-      configurationText({ ...place, database: `${at}/broker.db` }, {
-        channels: CHANNELS.replace("type: latest", "type: latest\n  storage: ram"),
-      }).replace(
+      configurationText(
+        { ...place, database: `${at}/broker.db` },
+        { channels: CHANNELS.replace("type: latest", "type: latest\n  storage: ram") },
+      ).replace(
         "      store:\n",
         `      ram: {type: memory, snapshot_dir: ${at}}\n      store:\n`,
       );

@@ -38,10 +38,10 @@ export type Storage = Pick<BrokerOptions, "provider" | "snapshotDir" | "url" | "
 
 export function configuration(storage: Storage): (place: Place) => string {
   return (place) =>
-    configurationText({ ...place, database: storage.database ?? place.database }, {
-      ...storage,
-      channels: CHANNELS,
-    });
+    configurationText(
+      { ...place, database: storage.database ?? place.database },
+      { ...storage, channels: CHANNELS },
+    );
 }
 
 async function resume(port: number, clientId: string, options: ConnectOptions = {}) {

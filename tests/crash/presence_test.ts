@@ -166,10 +166,10 @@ Deno.test("H4.12 a full disk refuses no connect, and its events follow in order 
   await using disk = await SmallDisk.mount("12m");
   await using broker = await BrokerProcess.start(
     (place) =>
-      configurationText({ ...place, database: `${disk.path}/broker.db` }, {
-        broker: "presence: true",
-        channels: `${VISITS}\nplant: {type: append}`,
-      }),
+      configurationText(
+        { ...place, database: `${disk.path}/broker.db` },
+        { broker: "presence: true", channels: `${VISITS}\nplant: {type: append}` },
+      ),
     undefined,
     () => disk.command(),
   );

@@ -120,10 +120,10 @@ http:
         ).on("error", () => resolve("refused")).end("x");
       });
     const press = devices.issue({ commonName: "press-7" });
-    assert.deepEqual([await status("own/press-7", press), await status("own/x", press)], [
-      202,
-      403,
-    ]);
+    assert.deepEqual(
+      [await status("own/press-7", press), await status("own/x", press)],
+      [202, 403],
+    );
     assert.equal(await status("own/press-7", others.issue({ commonName: "press-7" })), "refused");
   });
 
@@ -201,10 +201,10 @@ http:
     const read = (topic: string) => askAt(plain, "GET", `/v1/topics/${topic}`, { headers });
     assert.equal((await post("asked/yes?retain=true", headers)).status, 200);
     assert.equal((await read("asked/yes")).body, "x");
-    assert.deepEqual([(await post("asked/no", headers)).status, (await read("asked/no")).status], [
-      403,
-      403,
-    ]);
+    assert.deepEqual(
+      [(await post("asked/no", headers)).status, (await read("asked/no")).status],
+      [403, 403],
+    );
     backEndFails = true;
     assert.deepEqual([(await post("new", headers)).status, (await read("new")).status], [503, 503]);
   });

@@ -26,9 +26,10 @@ users:
 `;
 
 Deno.test("callers of a listener with users", async (test) => {
-  await using gateway = await Gateway.start({ users: USERS, acl: ACL }, {
-    http: `allowed_origins: ["${PANEL}"],`,
-  });
+  await using gateway = await Gateway.start(
+    { users: USERS, acl: ACL },
+    { http: `allowed_origins: ["${PANEL}"],` },
+  );
   const { guarded } = gateway;
   const status = async (target: string, user?: string, headers = {}) =>
     (await gateway.ask("POST", `/v1/topics/${target}`, { user, headers, body: "x" })).status;
@@ -114,10 +115,10 @@ Deno.test("callers of a listener with users", async (test) => {
       [204, PANEL, "GET, HEAD, POST", asked],
     );
     const refused = await gateway.ask("GET", "/v1/topics/a", { headers });
-    assert.deepEqual([refused.status, refused.headers.get("access-control-allow-origin")], [
-      401,
-      PANEL,
-    ]);
+    assert.deepEqual(
+      [refused.status, refused.headers.get("access-control-allow-origin")],
+      [401, PANEL],
+    );
   });
 
   await test.step("a reload changes origins, and the ACL file's entry for the listener", async () => {
@@ -151,10 +152,10 @@ Deno.test("callers of a listener with users", async (test) => {
 });
 
 Deno.test("callers of a listener without users", async (test) => {
-  await using gateway = await Gateway.start({}, {
-    http: "allowed_hosts: [Gateway.local],",
-    limits: "max_connections: 2",
-  });
+  await using gateway = await Gateway.start(
+    {},
+    { http: "allowed_hosts: [Gateway.local],", limits: "max_connections: 2" },
+  );
   const post = (headers = {}) => headOf("POST", "/v1/topics/log/a", { headers });
 
   await test.step("an anonymous caller cannot come by a website's name", async () => {

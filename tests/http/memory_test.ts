@@ -19,10 +19,10 @@ function assertServedOrPutOff(answers: { status: number; retryAfter: unknown }[]
 }
 
 Deno.test("large messages of many callers", async (test) => {
-  await using gateway = await Gateway.start({}, {
-    provider: "sqlite",
-    limits: `max_message_size: 16MiB\nmemory: ${LIMIT_MIB}MiB`,
-  });
+  await using gateway = await Gateway.start(
+    {},
+    { provider: "sqlite", limits: `max_message_size: 16MiB\nmemory: ${LIMIT_MIB}MiB` },
+  );
   const together = <T>(call: (i: number) => Promise<T>) =>
     Promise.all(Array.from({ length: CALLERS }, (_, i) => call(i)));
   const store = (topic: string) =>
@@ -106,9 +106,10 @@ async function argon2(kib: number): Promise<string> {
 }
 
 Deno.test("a password whose hash is costly", async (test) => {
-  await using gateway = await Gateway.start({ users: ["ann"] }, {
-    limits: `memory: ${LIMIT_MIB}MiB`,
-  });
+  await using gateway = await Gateway.start(
+    { users: ["ann"] },
+    { limits: `memory: ${LIMIT_MIB}MiB` },
+  );
   const { guarded } = gateway;
   Deno.writeTextFileSync(`${guarded.broker.directory}/passwords`, `ann:${await argon2(65_536)}\n`);
   await guarded.reload({});

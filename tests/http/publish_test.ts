@@ -9,16 +9,19 @@ const LARGEST = 64 * 1024;
 const text = (bytes: Uint8Array | undefined) => new TextDecoder().decode(bytes);
 
 Deno.test("publishes and values over HTTP", async (test) => {
-  await using gateway = await Gateway.start({}, {
-    provider: "sqlite",
-    channels: `log: {type: append}
+  await using gateway = await Gateway.start(
+    {},
+    {
+      provider: "sqlite",
+      channels: `log: {type: append}
 state: {type: latest}
 jobs: {type: queue}
 small: {type: append, max_bytes: ${2 * LARGEST}}`,
-    limits: `max_message_size: ${LARGEST}\nmax_header_count: 3`,
-    mqtt: "sys_interval: 10s",
-    ingest: 'routes: ["rows/#:readings"]',
-  });
+      limits: `max_message_size: ${LARGEST}\nmax_header_count: 3`,
+      mqtt: "sys_interval: 10s",
+      ingest: 'routes: ["rows/#:readings"]',
+    },
+  );
   const { guarded } = gateway;
   const emqx = (body: unknown, route = "") =>
     gateway.post(`/api/v5/publish${route}`, JSON.stringify(body));

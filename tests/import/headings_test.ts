@@ -68,10 +68,10 @@ Deno.test("a date goes with the time of day that has its brackets", async () => 
     const { times } = await read(lines, [...HALL, `--time-column=${heading}`]);
     assert.deepEqual(times, [Date.parse(`2025-07-${time}:00Z`)], heading);
   }
-  const { said } = await read([`At (local),temp`, `${NOON},1`], [
-    ...HALL,
-    "--time-column=At (UTC)",
-  ]);
+  const { said } = await read(
+    [`At (local),temp`, `${NOON},1`],
+    [...HALL, "--time-column=At (UTC)"],
+  );
   assert.match(said, /taken for "At \(UTC\)", which is missing: 1, such as "At \(local\)"/);
 });
 
@@ -156,10 +156,10 @@ Deno.test("a lone time of a date's name may be a duration, and is not its time o
       ["Run date,Time,Run time,temp", "2025-07-01,08:15,01:30,31", "08:15"],
     ]
   ) {
-    const { times } = await read([header, line], [
-      ...HALL,
-      `--time-column=${header.split(",")[0]}`,
-    ]);
+    const { times } = await read(
+      [header, line],
+      [...HALL, `--time-column=${header.split(",")[0]}`],
+    );
     assert.deepEqual(times, [Date.parse(`2025-07-01T${time}Z`)], header);
   }
 });

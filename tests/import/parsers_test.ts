@@ -85,10 +85,12 @@ Deno.test("a unit is removed only if its whole column has it", async () => {
 
 Deno.test("dates that run steadily only in another order stop the import", async () => {
   const minutes = Array.from({ length: 1500 }, (_, i) => Date.UTC(2024, 4, 9, 0, i));
-  const forms = [["ymd", "$1.$2.$3"], ["ymd", "$1/$2/$3"], ["ymd", "$1-May-$3"], [
-    "mdy",
-    "$2.$3.$1",
-  ]];
+  const forms = [
+    ["ymd", "$1.$2.$3"],
+    ["ymd", "$1/$2/$3"],
+    ["ymd", "$1-May-$3"],
+    ["mdy", "$2.$3.$1"],
+  ];
   for (const [order, form] of forms) {
     const lines = timed(
       minutes.map((at) => new Date(at).toISOString().replace(/20(..)-(..)-(..)/, form)),

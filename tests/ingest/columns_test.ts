@@ -117,9 +117,9 @@ Deno.test("numbers and times have one form, and what is neither is NULL", () => 
 
 Deno.test("binary, text, CBOR and Sparkplug B become documents, and misfits are counted", async () => {
   await using plant = await IngestPlant.start({
-    ingest: "routes:\n" + ["binary", "text", "cbor"].map((kind) =>
-      `- {filter: ${kind}, table: t, payload: ${kind}}\n`
-    ).join("") +
+    ingest: "routes:\n" +
+      ["binary", "text", "cbor"].map((kind) => `- {filter: ${kind}, table: t, payload: ${kind}}\n`)
+        .join("") +
       "- {filter: '+', table: t, columns: {a: REAL}}\n" +
       "- {filter: spBv1.0/#, table: s, payload: sparkplug, columns: {metrics.T: REAL, metrics.n: INTEGER, timestamp: TIMESTAMP}}",
   });

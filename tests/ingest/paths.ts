@@ -37,10 +37,10 @@ export async function assertPaths(url?: string): Promise<void> {
 - {filter: m, table: readings, columns: {${columns}}, rollups: [{table: hourly, values: [${names}]}]}`,
   });
   await plant.publish([["m", payload(100)], ["m", payload(200)]]);
-  await plant.publish([["odd", { "k[0]": 1, k: [2], $: { v: 3 }, v: 4, values: "1,,3" }], [
-    "list",
-    "[5, 6]",
-  ]]);
+  await plant.publish([
+    ["odd", { "k[0]": 1, k: [2], $: { v: 3 }, v: 4, values: "1,,3" }],
+    ["list", "[5, 6]"],
+  ]);
   const lastCell = async (query: string, table: string) => {
     const answer = await plant.ask(query, table);
     assert.equal("notes" in answer, false, JSON.stringify(answer));

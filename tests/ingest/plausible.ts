@@ -47,10 +47,10 @@ const VALUES = [
 export async function assertPlausible(url?: string): Promise<void> {
   const tables = ROUTES.map(({ table }) => table);
   const rules = tables.map((table) => [table, { table, value: "temp", above: -12 }]);
-  await using site = await AlertSite.start({ rules: Object.fromEntries(rules) }, {
-    url,
-    edit: ({ ingest }) => ingest.routes.push(...ROUTES),
-  });
+  await using site = await AlertSite.start(
+    { rules: Object.fromEntries(rules) },
+    { url, edit: ({ ingest }) => ingest.routes.push(...ROUTES) },
+  );
   const imports = async (...lines: [second: number, temp: number][]) => {
     const file = `${site.broker.directory}/old.csv`;
     const text = lines.map(([second, temp]) => `${T + 1000 * second},cold/old,700,${temp}\n`);

@@ -41,11 +41,12 @@ Deno.test("N82 quality covers members, whole templates and each sample of a metr
     properties: quality(code),
   });
   const members = [of("a", 1, 0), of("b", 2, 192)];
-  const [birth] = rows("NBIRTH", of("Stale", 3, 500), { name: "Part", template: { members } }, {
-    name: "Whole",
-    properties: quality(0),
-    template: { members },
-  });
+  const [birth] = rows(
+    "NBIRTH",
+    of("Stale", 3, 500),
+    { name: "Part", template: { members } },
+    { name: "Whole", properties: quality(0), template: { members } },
+  );
   assert.deepEqual(values(birth), [
     { Stale: 3, Part: { a: null, b: 2 }, Whole: null },
     { Part: { a: 1 }, Whole: { a: 1, b: 2 } },

@@ -106,10 +106,10 @@ Deno.test("N19 a rollup counts late rows and each row once, over a kill, and out
     }
   }
   const span = await plant.ask(`series?by=site,device&every=2h&from=${FROM}&to=${TO}`);
-  assert.deepEqual([span.source, span.rows], [
-    "hourly",
-    plant.sql(figuresSql("site, device", 2 * HOUR, `ts >= ${FROM} AND ts < ${TO}`)),
-  ]);
+  assert.deepEqual(
+    [span.source, span.rows],
+    ["hourly", plant.sql(figuresSql("site, device", 2 * HOUR, `ts >= ${FROM} AND ts < ${TO}`))],
+  );
   assert.equal((await plant.ask("series?every=1d&time_zone=Asia/Kolkata")).source, "readings");
   const expected = plant.sql(figuresSql("site, device", HOUR, "1"));
   await plant.broker.kill();

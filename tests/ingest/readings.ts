@@ -44,12 +44,10 @@ export async function assertReadings(url?: string): Promise<void> {
     ["kepware/a", "Offline"],
     ["batch", batch],
     ["batch", batch],
-    ["senml/a", [{ bn: "m/", bt: T / 1000, bu: "V", n: "u", v: 230.5 }, {
-      n: "i",
-      u: "A",
-      t: 1,
-      v: 2,
-    }]],
+    ["senml/a", [
+      { bn: "m/", bt: T / 1000, bu: "V", n: "u", v: 230.5 },
+      { n: "i", u: "A", t: 1, v: 2 },
+    ]],
     [
       "telegraf/a",
       `air,room=a\\ b temp=21.5 ${T}000000\nnonsense\nair,room=c temp=7i ${T / 1000 + 1}`,

@@ -8,10 +8,11 @@ const decode = (bytes: Uint8Array) =>
   decodeSparkplug(bytes, "spBv1.0/g/NDATA/n", { remember() {}, of: () => undefined });
 
 for (
-  const [algorithm, compress] of [[undefined, deflateSync], ["DEFLATE", deflateSync], [
-    "GZIP",
-    gzipSync,
-  ]] as const
+  const [algorithm, compress] of [
+    [undefined, deflateSync],
+    ["DEFLATE", deflateSync],
+    ["GZIP", gzipSync],
+  ] as const
 ) {
   Deno.test(`Sparkplug compressed by ${algorithm ?? "default"} is read up to 1 MiB`, () => {
     const named = algorithm && fields({ 1: "algorithm", 4: STRING, 15: algorithm });

@@ -98,11 +98,13 @@ Deno.test("N80 an NDEATH is outdated only if an earlier birth since the last dea
       for (const step of life) {
         const bdSeq = Number(step.at(-1));
         if (step[0] === "B") await site.send(`NBIRTH/${node}`, nodeBirth(bdSeq));
-        else {assert.equal(
+        else {
+          assert.equal(
             await isOutdated(nodeDeath(bdSeq), `NDEATH/${node}`),
             step[0] === "o",
             node,
-          );}
+          );
+        }
         if (restarts) await site.restart();
       }
     }

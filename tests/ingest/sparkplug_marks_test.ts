@@ -20,9 +20,10 @@ Deno.test("K1 each value of a row shows whether it is historical", () => {
   const named = [{ name: "A", ...old }, { name: "B", int: 1 }];
   assert.deepEqual([marks("A", ...named), marks("B", ...named)], [["stored 900"], ["live 900"]]);
   const aliases = [{ alias: 1, ...old }, { alias: 2, int: 2 }];
-  assert.deepEqual([marks("A", ...aliases), marks("B", ...aliases)], [["stored 900"], [
-    "live 900",
-  ]]);
+  assert.deepEqual(
+    [marks("A", ...aliases), marks("B", ...aliases)],
+    [["stored 900"], ["live 900"]],
+  );
   assert.deepEqual(marks("A", { alias: 1, at: 5, ...old }, { alias: 1, int: 1 }), [
     "stored 5",
     "live 900",

@@ -143,10 +143,13 @@ Deno.test("the queries of a table", async (context) => {
     "a row from the far future is the last one only until a normally dated one arrives",
     async () => {
       const last = () => column("value", "plain/last?device=ahead&values=value");
-      await server.publish(["plain/ahead", { ts: iso(0), value: 1 }], ["plain/ahead", {
-        ts: "2090-01-01T00:00:00Z",
-        value: 2,
-      }]);
+      await server.publish(
+        ["plain/ahead", { ts: iso(0), value: 1 }],
+        ["plain/ahead", {
+          ts: "2090-01-01T00:00:00Z",
+          value: 2,
+        }],
+      );
       assert.deepEqual(await last(), [2]);
       await server.publish(["plain/ahead", { ts: iso(1), value: 3 }]);
       assert.deepEqual(await last(), [3]);
@@ -179,10 +182,13 @@ Deno.test("the queries of a table", async (context) => {
   await rule(
     "an unset clock's number counts at the time of receipt, and its text stays in 1970",
     async () => {
-      await server.publish(["plain/unset", { ts: 12, value: 1 }], ["plain/unset", {
-        ts: "1970-01-01T00:00:12Z",
-        value: 2,
-      }]);
+      await server.publish(
+        ["plain/unset", { ts: 12, value: 1 }],
+        ["plain/unset", {
+          ts: "1970-01-01T00:00:12Z",
+          value: 2,
+        }],
+      );
       const query = "ingest/plain/series?device=unset&values=value&from=-1h";
       const { rows, notes } = await server.answer(query);
       assert.deepEqual(rows.map(({ time, value }) => [Date.parse(time), value]), [[server.now, 1]]);

@@ -12,10 +12,13 @@ const LEAK = { table: "zigbee", value: "water_leak", equals: true };
 
 Deno.test("old resolved states go without a message, and firing ones outlive retention", async () => {
   using phone = new Receiver();
-  await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
-    clock: true,
-    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
-  });
+  await using site = await AlertSite.start(
+    { rules: { leak: LEAK } },
+    {
+      clock: true,
+      edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+    },
+  );
   await site.publish(
     ...["a", "b"].map((name) => [`zigbee/${name}`, { water_leak: true }] as const),
   );
@@ -38,19 +41,24 @@ Deno.test("old resolved states go without a message, and firing ones outlive ret
 Deno.test("the broker's own problems fire after a minute, survive a kill, and are resolved", async () => {
   await using disk = await SmallDisk.mount("64m");
   const fast = ["env", `LD_PRELOAD=${FAKETIME}`, "FAKETIME=+0 x15", executable()];
-  await using site = await AlertSite.start({ broker: true }, {
-    command: [...disk.command().slice(0, -1), ...fast],
-    edit(document) {
-      // Only this level logs each of the failed backups that the test waits for.
-      document.broker.log_level = "debug";
-      const { providers } = document.broker.storage;
-      providers.small = { type: "sqlite", file_path: `${disk.path}/small.db` };
-      Object.assign(providers.store, { backup_dir: disk.path, backup_interval: "5s" });
-      document.channels = { log: { type: "append", storage: "small" } };
-      const topics = [{ direction: "out", filter: "log/#", topic: "log/$#" }];
-      document.bridges = { up: { peer: `tcp://127.0.0.1:${freePort()}`, client_id: "up", topics } };
+  await using site = await AlertSite.start(
+    { broker: true },
+    {
+      command: [...disk.command().slice(0, -1), ...fast],
+      edit(document) {
+        // Only this level logs each of the failed backups that the test waits for.
+        document.broker.log_level = "debug";
+        const { providers } = document.broker.storage;
+        providers.small = { type: "sqlite", file_path: `${disk.path}/small.db` };
+        Object.assign(providers.store, { backup_dir: disk.path, backup_interval: "5s" });
+        document.channels = { log: { type: "append", storage: "small" } };
+        const topics = [{ direction: "out", filter: "log/#", topic: "log/$#" }];
+        document.bridges = {
+          up: { peer: `tcp://127.0.0.1:${freePort()}`, client_id: "up", topics },
+        };
+      },
     },
-  });
+  );
   disk.fill();
   const changes = async (count: number) =>
     (await until(
@@ -88,10 +96,10 @@ Deno.test("the broker's own problems fire after a minute, survive a kill, and ar
 
 Deno.test("through a short time with a full disk, changes are kept and silence is not counted", async () => {
   await using disk = await SmallDisk.mount("12m");
-  await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
-    database: `${disk.path}/broker.db`,
-    command: disk.command(),
-  });
+  await using site = await AlertSite.start(
+    { rules: { leak: LEAK } },
+    { database: `${disk.path}/broker.db`, command: disk.command() },
+  );
   await site.publish(["zigbee/quiet", {}]);
   disk.fill();
   const waits = () => site.broker.lines.filter((line) => line.includes("alerts wait for")).length;
@@ -132,11 +140,14 @@ Deno.test("on a full disk a dead sensor is told, unless devices are shut out", a
     // This rule measures the broker's time.
     leak: { ...LEAK, for: "20s" },
   };
-  await using site = await AlertSite.start({ rules }, {
-    database: `${disk.path}/broker.db`,
-    command: [...disk.command().slice(0, -1), ...fast],
-    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
-  });
+  await using site = await AlertSite.start(
+    { rules },
+    {
+      database: `${disk.path}/broker.db`,
+      command: [...disk.command().slice(0, -1), ...fast],
+      edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+    },
+  );
   const filler = ["zigbee/filler", { more: "x".repeat(200_000) }] as const;
   const told = (count: number) =>
     until(

@@ -11,10 +11,12 @@ const linesOf = (names: readonly string[], value: string) =>
   ["kept", "state"].flatMap((root) => names.map((name) => `${root}/${name}=${value}`)).sort();
 
 for (
-  const [side, minutes] of [["gateway", -60], ["gateway", 60], ["centre", -60], [
-    "centre",
-    60,
-  ]] as const
+  const [side, minutes] of [
+    ["gateway", -60],
+    ["gateway", 60],
+    ["centre", -60],
+    ["centre", 60],
+  ] as const
 ) {
   Deno.test(`D18.24 the newer value stays if the ${side}'s clock is off by ${minutes} minutes`, async () => {
     await using centre = await BridgeSite.start({ ingest });

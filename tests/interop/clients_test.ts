@@ -18,20 +18,24 @@ async function checks(command: string, args: string[], names: readonly string[])
 }
 
 Deno.test("paho (Debian's python3-paho-mqtt) works unmodified over MQTT 3.1.1 and 5", () => {
-  return checks("python3", [ROOT + "tests/interop/paho_client.py", "PORT"], [
-    "every_qos",
-    "properties_verbatim",
-    "retained",
-    "will",
-    "away_on_broadcast",
-    "exactly_once",
-    "shared_group",
-    "seek",
-    "append_replay",
-    "latest_state",
-    "latest_resume",
-    "queue_jobs",
-  ]);
+  return checks(
+    "python3",
+    [ROOT + "tests/interop/paho_client.py", "PORT"],
+    [
+      "every_qos",
+      "properties_verbatim",
+      "retained",
+      "will",
+      "away_on_broadcast",
+      "exactly_once",
+      "shared_group",
+      "seek",
+      "append_replay",
+      "latest_state",
+      "latest_resume",
+      "queue_jobs",
+    ],
+  );
 });
 
 Deno.test("MQTT.js (npm's mqtt) works unmodified over MQTT 3.1.1 and 5", () => {

@@ -20,8 +20,7 @@ const LIBRARY = `/usr/lib/${Deno.build.arch}-linux-gnu/faketime/libfaketimeMT.so
 const DAY_MS = 86_400_000;
 
 /** `tick` makes sweeps come every second. */
-const channels = (period: string) =>
-  `log: {type: append, retention_period: ${period}}
+const channels = (period: string) => `log: {type: append, retention_period: ${period}}
 state: {type: latest, retention_period: ${period}}
 jobs: {type: queue, visibility_timeout: 3s, job_expires_after: ${period}}
 all: {type: append}

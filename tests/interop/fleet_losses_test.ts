@@ -67,9 +67,13 @@ Deno.test("D18.73 the office hears nothing of short outages, restarts and the re
   const reply = "sites/gw-north/replies/1";
   for (const restarts of [false, true]) {
     await fleet.cut();
-    await gateway.publish(...many(50), [reply, "done"], [reply, "late", {
-      properties: { messageExpiry: 5 },
-    }]);
+    await gateway.publish(
+      ...many(50),
+      [reply, "done"],
+      [reply, "late", {
+        properties: { messageExpiry: 5 },
+      }],
+    );
     await (restarts ? gateway.restart(10 * MINUTE) : gateway.time.leap(10 * MINUTE));
     await fleet.catchUp();
   }

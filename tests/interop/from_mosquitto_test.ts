@@ -243,9 +243,12 @@ Deno.test("retained messages, sessions and what waits for them come over from mo
   assert.ok(back.present);
   for (const [i, got] of (await takenAll(back, 301)).entries()) {
     const text = new TextDecoder().decode(got.payload);
-    assert.deepEqual([text, got.retain, got.properties.subscriptionIdentifiers], [`${i}`, false, [
-      7,
-    ]]);
+    assert.deepEqual(
+      [text, got.retain, got.properties.subscriptionIdentifiers],
+      [`${i}`, false, [
+        7,
+      ]],
+    );
   }
   await nothingBeforeMarker(back, hub, "zigbee2mqtt/a/set");
 });

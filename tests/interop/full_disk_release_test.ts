@@ -6,9 +6,10 @@ Deno.test("a QoS 2 publish that was accepted before the disk filled is completed
   await using disk = await SmallDisk.mount("32m");
   await using broker = await BrokerProcess.start(
     (place) =>
-      configurationText({ ...place, database: `${disk.path}/broker.db` }, {
-        channels: "log: {type: append}",
-      }),
+      configurationText(
+        { ...place, database: `${disk.path}/broker.db` },
+        { channels: "log: {type: append}" },
+      ),
     undefined,
     () => disk.command(),
   );

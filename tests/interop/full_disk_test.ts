@@ -18,10 +18,10 @@ function startOn(
 ): Promise<BrokerProcess> {
   return BrokerProcess.start(
     (place) =>
-      configurationText({ ...place, database: `${disk.path}/broker.db` }, {
-        limits: "session_queue_bytes: 64MiB",
-        ...config,
-      }) + (bridges === undefined ? "" : `\nbridges: ${JSON.stringify(bridges)}\n`),
+      configurationText(
+        { ...place, database: `${disk.path}/broker.db` },
+        { limits: "session_queue_bytes: 64MiB", ...config },
+      ) + (bridges === undefined ? "" : `\nbridges: ${JSON.stringify(bridges)}\n`),
     undefined,
     () => disk.command(),
   );

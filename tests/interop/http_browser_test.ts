@@ -15,10 +15,10 @@ function site() {
 Deno.test("a browser and the HTTP listener", async (test) => {
   await using listed = site();
   await using unlisted = site();
-  await using gateway = await Gateway.start({ users: ["ann"] }, {
-    provider: "sqlite",
-    http: `allowed_origins: ["${listed.url}"],`,
-  });
+  await using gateway = await Gateway.start(
+    { users: ["ann"] },
+    { provider: "sqlite", http: `allowed_origins: ["${listed.url}"],` },
+  );
   await using browser = Browser.start();
   const base = `http://127.0.0.1:${gateway.port}/v1`;
   const headers = JSON.stringify({ ...basic("ann", SECRET), "Content-Type": "application/json" });

@@ -48,16 +48,14 @@ Deno.test("clients, logins and the stop go on while a reload waits for a file", 
 
   const secret = `${broker.directory}/secret`;
   Deno.writeTextFileSync(secret, "word\n");
-  broker.configure((place) =>
-    `${text(place)}bridges:
+  broker.configure((place) => `${text(place)}bridges:
   up:
     peer: tcp://127.0.0.1:${place.port}
     client_id: a
     user: a
     password_file: ${secret}
     topics: [{direction: out, filter: "up/#", topic: "down/$#"}]
-`
-  );
+`);
   await using file = await hung(secret);
   broker.signal("SIGHUP");
   await file.opened();

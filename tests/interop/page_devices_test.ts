@@ -23,8 +23,9 @@ function opener(browser: Browser, site: InProcessServer) {
 }
 
 /** An expression for the texts of the elements that the window shows, and nothing covers. */
-const inSight = (selector: string) =>
-  `[...document.querySelectorAll("${selector}")].filter((each) => {
+const inSight = (
+  selector: string,
+) => `[...document.querySelectorAll("${selector}")].filter((each) => {
     const { left, bottom } = each.getBoundingClientRect();
     return each.contains(document.elementFromPoint(left + 12, bottom - 2));
   }).map((each) => each.innerText)`;

@@ -8,13 +8,16 @@ import { Browser } from "./browser.ts";
 Deno.test("a failing back end or key server leads to the refused logins, not to storage", async () => {
   await using server = new TestBackEnd(() => status(503));
   const port = freePort();
-  await using guarded = await Guarded.start({}, {
-    provider: "sqlite",
-    broker: `auth:
+  await using guarded = await Guarded.start(
+    {},
+    {
+      provider: "sqlite",
+      broker: `auth:
   http: {dialect: go-auth, url: "${server.origin}/user"}
   jwt: {jwks_url: "${server.origin}/keys", issuer: "*", audience: "*"}
 operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
-  });
+    },
+  );
   await guarded.broker.line(/the broker is running/);
   await guarded.refused(0x88, "ann");
   await using browser = Browser.start();

@@ -53,10 +53,11 @@ Deno.test("history is saved, grows and comes back in a browser 390 pixels wide",
     await site.publish("home/hall", { t: 20 });
     await site.save("home/hall");
     for (
-      const [topic, offer] of [["home/plug", "home will get the column power"], [
-        "own/plug",
-        "own_plug will",
-      ], ["log/plug", "log will"]]
+      const [topic, offer] of [
+        ["home/plug", "home will get the column power"],
+        ["own/plug", "own_plug will"],
+        ["log/plug", "log will"],
+      ]
     ) {
       for (const power of [70, 50]) await site.publish(topic, { power });
       await open(topic);

@@ -147,14 +147,12 @@ Deno.test("plots tell when a device was silent", async (t) => {
 
   await t.step("an empty pin of rows asks no route that the reader may not use", async () => {
     const httpPort = freePort();
-    await using closed = await BrokerProcess.start(({ port, database }) =>
-      `broker:
+    await using closed = await BrokerProcess.start(({ port, database }) => `broker:
   start_link: false
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "127.0.0.1:${httpPort}"}}}
   storage: {providers: {disk: {type: sqlite, file_path: ${database}}}}
-ingest: {routes: [{filter: states/#, table: states}]}\n`
-    );
+ingest: {routes: [{filter: states/#, table: states}]}\n`);
     const pin = "topics?topic=states/door&table=states&source=rows&field=state&from=-24h";
     await browser.open({
       url: `http://127.0.0.1:${httpPort}/#overview?${new URLSearchParams({ pin })}`,

@@ -22,8 +22,8 @@ ingest:
   routes:
     - {filter: zigbee/+, table: rooms, levels: {device: 2}, retention_period: 30d,
        columns: {temperature: REAL, battery: REAL, contact: INTEGER, mode: TEXT}, ${
-  rollup("rooms", "temperature")
-}}
+         rollup("rooms", "temperature")
+       }}
     - {filter: weather/+, table: weather, levels: {device: 2}, retention_period: 30d, columns: {temp_c: REAL}}
     - {filter: boiler/+, table: boilers, retention_period: 30d, columns: {ts: TIMESTAMP, total: REAL, mode: TEXT}}
     - {filter: meter/+, table: meters, levels: {device: 2}, retention_period: 30d,
@@ -350,9 +350,11 @@ Deno.test("the week's questions are answered on the page", async (t) => {
         await shot("pins", width);
       };
       await go("#overview");
-      const names = [["Indoors and outdoors", "°C", "°C"], ["Electricity", "kWh"], [
-        "Doors and freezer",
-      ]];
+      const names = [
+        ["Indoors and outdoors", "°C", "°C"],
+        ["Electricity", "kWh"],
+        ["Doors and freezer"],
+      ];
       for (const [i, texts] of names.entries()) {
         await browser.click(`.pin:nth-child(${i + 1}) [aria-label='Name and unit']`);
         await press("Only this pin");

@@ -19,18 +19,21 @@ const FAST = ["env", `LD_PRELOAD=${FAKETIME}`, `FAKETIME=+0 x${SPEED}`, executab
 
 /** Starts a broker that has no operations listener, and posts its alerts to `phone`. */
 function start(phone: Receiver, edit?: SiteOptions["edit"], options: SiteOptions = {}) {
-  return AlertSite.start({ broker: true }, {
-    command: FAST,
-    ...options,
-    edit(document, directory) {
-      delete document.broker.operations;
-      document.broker.limits = { connect_timeout: "10m" };
-      document.ingest.routes.pop();
-      const patient = { publish_timeout: "1h", retry_min: "1s", retry_max: "2s" };
-      document.bridges = { phone: phone.webhook(["$SYS/alerts/#"], patient) };
-      edit?.(document, directory);
+  return AlertSite.start(
+    { broker: true },
+    {
+      command: FAST,
+      ...options,
+      edit(document, directory) {
+        delete document.broker.operations;
+        document.broker.limits = { connect_timeout: "10m" };
+        document.ingest.routes.pop();
+        const patient = { publish_timeout: "1h", retry_min: "1s", retry_max: "2s" };
+        document.bridges = { phone: phone.webhook(["$SYS/alerts/#"], patient) };
+        edit?.(document, directory);
+      },
     },
-  });
+  );
 }
 
 function told(phone: Receiver): string[] {
@@ -216,16 +219,19 @@ Deno.test("H3.18 a webhook that falls behind is a problem but no alert, until it
   using phone = new Receiver(), slow = new Receiver();
   const answers: (() => void)[] = [];
   slow.answer = (_post, response) => void answers.push(() => response.end());
-  await using site = await AlertSite.start({ broker: true }, {
-    command: FAST,
-    edit(document) {
-      document.broker.limits = { connect_timeout: "10m" };
-      document.bridges = {
-        phone: phone.webhook(["a/#"], { publish_timeout: "1h" }),
-        slow: slow.webhook(["a/#"], { format: "raw", publish_timeout: "1h" }),
-      };
+  await using site = await AlertSite.start(
+    { broker: true },
+    {
+      command: FAST,
+      edit(document) {
+        document.broker.limits = { connect_timeout: "10m" };
+        document.bridges = {
+          phone: phone.webhook(["a/#"], { publish_timeout: "1h" }),
+          slow: slow.webhook(["a/#"], { format: "raw", publish_timeout: "1h" }),
+        };
+      },
     },
-  });
+  );
   const behind = async () => {
     const { problems } = await site.get("overview/status");
     return problems.filter(({ kind }) => kind === "falling_behind");

@@ -156,9 +156,11 @@ Deno.test("a salvage invents nothing, names its losses, and has all that .dump r
         const part = bytes.subarray((number - 1) * pageSize).subarray(0, length * pageSize);
         if (how === "cut") end = Math.min(end, part.byteOffset);
         else if (how !== "noise") part.fill(how === "ones" ? 0xff : 0);
-        else {part.set(
+        else {
+          part.set(
             createHash("shake128", { outputLength: part.length }).update(`${page}`).digest(),
-          );}
+          );
+        }
       }
       Deno.writeFileSync(site.damaged, bytes.subarray(0, end));
       const [dumped, recovered] = [".dump", ".recover"]
@@ -182,10 +184,10 @@ Deno.test("a salvage invents nothing, names its losses, and has all that .dump r
         positions: "offset <> (SELECT floor FROM channels WHERE name = channel)",
       });
       const few = (set: Set<string>) => [...set].slice(0, 3).map((item) => item.slice(0, 200));
-      assert.deepEqual({
-        invented: few(claimed.difference(truth)),
-        missed: few(dumped.difference(kept)),
-      }, { invented: [], missed: [] });
+      assert.deepEqual(
+        { invented: few(claimed.difference(truth)), missed: few(dumped.difference(kept)) },
+        { invented: [], missed: [] },
+      );
       expectReported(report, truth.difference(kept), site.database);
       sums.salvaged += kept.size;
       sums.both += kept.intersection(recovered).size;

@@ -60,11 +60,14 @@ Deno.test("the page shows no free space of a disk without a size, and no problem
   const port = freePort();
   await using broker = await BrokerProcess.start(
     (place) =>
-      configurationText({ ...place, database: `${disk.path}/broker.db` }, {
-        broker: `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
-        otherProviders: () => `usual: {type: sqlite, file_path: ${place.database}}`,
-        channels: "events: {type: append, filter: events/#, storage: usual}",
-      }),
+      configurationText(
+        { ...place, database: `${disk.path}/broker.db` },
+        {
+          broker: `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
+          otherProviders: () => `usual: {type: sqlite, file_path: ${place.database}}`,
+          channels: "events: {type: append, filter: events/#, storage: usual}",
+        },
+      ),
     undefined,
     () => disk.command(),
   );

@@ -58,11 +58,10 @@ listener_allow_anonymous true`,
   await installed.move();
   const [closed, open] = parse(installed.read("new/saguin.yaml")).broker.mqtt.listen.tcp;
   assert.equal(Deno.readTextFileSync(closed.password_file), installed.read("passwd"));
-  assert.deepEqual([closed.allow_anonymous, open.allow_anonymous, open.password_file], [
-    false,
-    true,
-    undefined,
-  ]);
+  assert.deepEqual(
+    [closed.allow_anonymous, open.allow_anonymous, open.password_file],
+    [false, true, undefined],
+  );
   assert.deepEqual(parse(installed.read("new/acl.yaml")).users.zigbee, ["user-zigbee", "patterns"]);
 });
 

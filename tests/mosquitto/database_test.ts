@@ -252,11 +252,10 @@ Deno.test("each session gets exactly its queue, open QoS 2 exchanges go on, and 
   using valve = await resumed(broker.port, "valve");
   await valve.expectPubrel(7);
   const again = await valve.expectPublish("valve", "sent");
-  assert.deepEqual([again.packetId, again.dup, again.properties.subscriptionIdentifiers], [
-    8,
-    true,
-    [9],
-  ]);
+  assert.deepEqual(
+    [again.packetId, again.dup, again.properties.subscriptionIdentifiers],
+    [8, true, [9]],
+  );
   const next = await valve.expectPublish("valve", "queued");
   assert.ok(next.qos === 2 && next.packetId !== 7 && next.packetId !== 8);
   await office.pubrel(5);

@@ -30,21 +30,24 @@ function ranked<K extends string>(key: K, names: string[]) {
 }
 
 export function dynsecFiles(newer: boolean) {
-  const acl = fc.record({
-    acltype: fc.constantFrom(
-      "publishClientSend",
-      "publishClientReceive",
-      "subscribePattern",
-      "subscribePattern",
-      "subscribeLiteral",
-    ),
-    topic: fc.oneof(
-      { arbitrary: fc.constantFrom(...FILTERS.slice(0, 12)), weight: newer ? 3 : 30 },
-      { arbitrary: fc.constantFrom(...PATTERNS), weight: 1 },
-    ),
-    allow: mostly,
-    priority,
-  }, { noNullPrototype: true });
+  const acl = fc.record(
+    {
+      acltype: fc.constantFrom(
+        "publishClientSend",
+        "publishClientReceive",
+        "subscribePattern",
+        "subscribePattern",
+        "subscribeLiteral",
+      ),
+      topic: fc.oneof(
+        { arbitrary: fc.constantFrom(...FILTERS.slice(0, 12)), weight: newer ? 3 : 30 },
+        { arbitrary: fc.constantFrom(...PATTERNS), weight: 1 },
+      ),
+      allow: mostly,
+      priority,
+    },
+    { noNullPrototype: true },
+  );
   const role = (rolename: string) =>
     fc.record({
       acls: fc.uniqueArray(acl, { selector: (each) => each.acltype + each.topic, maxLength: 7 }),

@@ -99,12 +99,10 @@ Deno.test("a client keeps the names of its roles and groups unless their order m
       client("di", "first", "own"),
     ],
   });
-  assert.deepEqual([...users.values().map(({ roles }) => roles)], [
-    ["safe", "group-hall"],
-    ["own", "last"],
-    ["default-access"],
-    ["first", "own-in-part"],
-  ]);
+  assert.deepEqual(
+    [...users.values().map(({ roles }) => roles)],
+    [["safe", "group-hall"], ["own", "last"], ["default-access"], ["first", "own-in-part"]],
+  );
   assert.deepEqual(acl.roles["own-in-part"], [
     { topic: "d/%c/#", allow: ["read"] },
   ]);
@@ -134,15 +132,18 @@ Deno.test("odd clients are named, shown without their hash, and let nobody in", 
     ],
   });
   const shown = users.values().map(({ name, hash, disabled }) => `${name} ${!!hash} ${disabled}`);
-  assert.deepEqual([...shown], [
-    "new true false",
-    "loud true true",
-    "none false false",
-    "cut false false",
-    "twice false true",
-    "empty false true",
-    "lost true false",
-  ]);
+  assert.deepEqual(
+    [...shown],
+    [
+      "new true false",
+      "loud true true",
+      "none false false",
+      "cut false false",
+      "twice false true",
+      "empty false true",
+      "lost true false",
+    ],
+  );
   assert.equal(users.get("new")!.clientId, "one");
   for (
     const part of ['"cut" cannot', '"twice" is disabled', 'line" is left', '"empty" is', '"gone"']

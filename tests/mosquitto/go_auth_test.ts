@@ -74,11 +74,11 @@ Deno.test("the HTTP options of mosquitto-go-auth become broker.auth.http", () =>
 
 Deno.test("back ends that are not translated, or lack an address, admit nobody", async () => {
   for (
-    const options of [["backends jwt"], ["backends http"], [
-      "backends http",
-      ...HTTP,
-      "http_host a@b",
-    ]]
+    const options of [
+      ["backends jwt"],
+      ["backends http"],
+      ["backends http", ...HTTP, "http_host a@b"],
+    ]
   ) {
     const { broker, said, text } = moved(options);
     assert.equal(broker.auth, undefined);
@@ -146,10 +146,10 @@ Deno.test("the plugin's ACL file is read in its own dialect, and prefixes are ke
   assert.deepEqual(acl.users, { "*": ["patterns"], ann: ["user-ann", "patterns"], "r_*": [] });
   assert.deepEqual(acl.roles, {
     patterns: [{ topic: "all/%u", allow: ["read"] }],
-    "user-ann": [{ topic: "a/#", allow: ["read", "write"] }, {
-      topic: "a/key",
-      deny: ["read", "write"],
-    }],
+    "user-ann": [
+      { topic: "a/#", allow: ["read", "write"] },
+      { topic: "a/key", deny: ["read", "write"] },
+    ],
   });
 });
 

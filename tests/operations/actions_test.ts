@@ -85,12 +85,10 @@ for (const provider of ["sqlite", "memory"] as const) {
       await broker.startAgain();
       assert.deepEqual(await plant.column(DEAD_LETTERS, "id"), [2, 4, 5]);
       const [job] = (await plant.read(`${JOBS}&id=6`)).rows;
-      assert.deepEqual([job.topic, job.attempts, job.payload, job.properties.user_properties], [
-        "shop/3",
-        0,
-        '{"seam":"S3","amps":180}',
-        [["order", "A-17"]],
-      ]);
+      assert.deepEqual(
+        [job.topic, job.attempts, job.payload, job.properties.user_properties],
+        ["shop/3", 0, '{"seam":"S3","amps":180}', [["order", "A-17"]]],
+      );
     });
 
     await t.step(

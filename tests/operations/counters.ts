@@ -179,11 +179,11 @@ export async function assertCounters(
     const { rows } = await site.get(
       "ingest/plain/series?site=gap&every=1h&values=kwh&figures=count,last,increase",
     );
-    assert.deepEqual(rows.map((row) => Object.values(row).slice(1)), [[1, 5, 0], [0, null, 3], [
-      1,
-      8,
-      0,
-    ]]);
+    assert.deepEqual(rows.map((row) => Object.values(row).slice(1)), [
+      [1, 5, 0],
+      [0, null, 3],
+      [1, 8, 0],
+    ]);
   });
 
   await t.step("a rollup's bucket keeps the use before a dropout", async () => {
@@ -267,10 +267,13 @@ export async function assertCounters(
     const isNoted = async (query: string) =>
       /clock was not set/.test(`${(await site.get(`ingest/rolled/${query}`)).notes}`);
     const ts = Date.now();
-    await site.publish(["rolled/clock/set", { ts, kwh: 1 }], ["rolled/clock/unset", {
-      ts,
-      kwh: 1,
-    }]);
+    await site.publish(
+      ["rolled/clock/set", { ts, kwh: 1 }],
+      ["rolled/clock/unset", {
+        ts,
+        kwh: 1,
+      }],
+    );
     assert.equal(await isNoted("last?by=device"), false);
     await site.publish(["rolled/clock/unset", { ts: "1970-01-01T00:00:12Z", kwh: 2 }]);
     assert.equal(await isNoted("devices"), true);

@@ -57,14 +57,17 @@ export class OperationsHouse implements AsyncDisposable {
     this.#listener?.stop();
     const { house } = this;
     const { time, log } = house;
-    this.#listener = new OperationsListener({
-      kind: "tcp",
-      name: "tcp",
-      path: "broker.operations.listen.tcp",
-      passwordFile: undefined,
-      address: { host: "127.0.0.1", port: 0, text: "127.0.0.1:0" },
-      tls: undefined,
-    }, { clock: time, timers: time, log });
+    this.#listener = new OperationsListener(
+      {
+        kind: "tcp",
+        name: "tcp",
+        path: "broker.operations.listen.tcp",
+        passwordFile: undefined,
+        address: { host: "127.0.0.1", port: 0, text: "127.0.0.1:0" },
+        tls: undefined,
+      },
+      { clock: time, timers: time, log },
+    );
     this.#listener.bind();
     const routes = routesOf({
       broker: house.broker,

@@ -30,11 +30,10 @@ Deno.test("each page is the slice that filtering and sorting all rows gives", as
       for (const page of Array.from({ length: 14 }, (_, i) => 1 + 11 * i).concat(2, 143)) {
         const { body } = await ask(`filter=${filter}&sort=${sort}&page=${page}&page_size=7`);
         const got = JSON.parse(new TextDecoder().decode(body));
-        assert.deepEqual([got.rows, got.matched, got.total], [
-          all.slice(7 * page - 7, 7 * page),
-          all.length,
-          1_000,
-        ]);
+        assert.deepEqual(
+          [got.rows, got.matched, got.total],
+          [all.slice(7 * page - 7, 7 * page), all.length, 1_000],
+        );
       }
     }
   }
@@ -45,10 +44,12 @@ Deno.test("each page is the slice that filtering and sorting all rows gives", as
 
 Deno.test("a letter's topic gives back its job's", () => {
   for (
-    const [filter, topic] of [["a/#", "a"], ["a/#", "a/b/__dlq"], ["+/+/#", "__dlq//c"], [
-      "a/+",
-      "a/__dlq",
-    ]]
+    const [filter, topic] of [
+      ["a/#", "a"],
+      ["a/#", "a/b/__dlq"],
+      ["+/+/#", "__dlq//c"],
+      ["a/+", "a/__dlq"],
+    ]
   ) {
     assert.equal(jobTopic(filter, deadLetterTopic(filter, topic)), topic);
   }
@@ -141,10 +142,9 @@ Deno.test("the history is a day long, takes four writes an hour, and is read bac
     const body = await second.body(24, () => true);
     return body.times.length > 2 && body;
   });
-  assert.deepEqual([series.minute[0], series.sent[0], new Set(series.minute).size], [
-    7 * 60,
-    5,
-    23 * 60 + 2,
-  ]);
+  assert.deepEqual(
+    [series.minute[0], series.sent[0], new Set(series.minute).size],
+    [7 * 60, 5, 23 * 60 + 2],
+  );
   assert.deepEqual(times.map((time) => (time - 1e12) / 60_000), series.minute);
 });

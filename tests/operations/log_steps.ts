@@ -89,11 +89,10 @@ export async function logSteps(
     const [listed] = (await records("state")).rows;
     assert.deepEqual([listed.bytes, atob(listed.payload).length], [300_000, 1_024]);
     const [whole] = (await records("state", "offset=13")).rows;
-    assert.deepEqual([whole.payload_cut, atob(whole.payload).length, whole.properties], [
-      true,
-      256 * 1_024,
-      { content_type: "image/png", user_properties: [["a", "1"], ["a", "2"]] },
-    ]);
+    assert.deepEqual(
+      [whole.payload_cut, atob(whole.payload).length, whole.properties],
+      [true, 256 * 1_024, { content_type: "image/png", user_properties: [["a", "1"], ["a", "2"]] }],
+    );
   });
 
   await t.step("a session moves while it is connected, away, or not yet back", async () => {

@@ -53,10 +53,10 @@ Deno.test("the holder of the printed link reads a topic and acts", async (t) => 
     const now = Date.now();
     for (const hours of [5, 4, 3]) {
       const seal = digest({ topic: "iot/far", payload: new TextEncoder().encode(`${hours}`) });
-      const userProperties = [["saguin-via", `${seal};1;far`], [
-        "saguin-received",
-        `${now - hours * HOUR_MS}`,
-      ]];
+      const userProperties = [
+        ["saguin-via", `${seal};1;far`],
+        ["saguin-received", `${now - hours * HOUR_MS}`],
+      ];
       await published(device, "iot/far", `${hours}`, { properties: { userProperties } });
     }
     const { times } = await start.read("messages/series?topic=iot/far&from=-6h&to=-210m");

@@ -60,11 +60,11 @@ Deno.test("a plot's mean over time", async (t) => {
     const [at, last] = history.findLast(([at]) => at < T0);
     const figures = ["count", "min", "max", "last", "held", "first_at", "last_at"];
     for (
-      const [source, every, bucketMs] of [["plugs", "15m", HOUR / 4], ["hourly", "1h", HOUR], [
-        "hourly",
-        "1d",
-        DAY,
-      ]]
+      const [source, every, bucketMs] of [
+        ["plugs", "15m", HOUR / 4],
+        ["hourly", "1h", HOUR],
+        ["hourly", "1d", DAY],
+      ]
     ) {
       const { rows } = await plugs.ask(source, name, { every, figures, from: T0 });
       const points = rows.map(([at, count, min, max, last, value, firstAt, lastAt]) => (

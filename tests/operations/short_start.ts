@@ -14,14 +14,12 @@ export class ShortStart implements AsyncDisposable {
    */
   static async open(broker = "", more = ""): Promise<ShortStart> {
     const start = new ShortStart();
-    start.broker = await BrokerProcess.start(({ port, database }) =>
-      `broker:
+    start.broker = await BrokerProcess.start(({ port, database }) => `broker:
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "${new URL(start.url).host}"}}}
   storage: {providers: {disk: {type: sqlite, file_path: ${database}}}}
   ${broker}
-${more}\n`
-    );
+${more}\n`);
     await start.#readLink();
     return start;
   }

@@ -54,12 +54,10 @@ Deno.test("whichever topic of a tree is clicked first, each number has a plot, a
       if (choices.length === 0) withSeveralKeys.push(topic);
       else {
         const [alone, all] = [choices[0], choices.at(-1)];
-        assert.deepEqual([route.table, alone.filter, alone.topics, all.topics], [
-          table,
-          topic,
-          1,
-          tree.length,
-        ]);
+        assert.deepEqual(
+          [route.table, alone.filter, alone.topics, all.topics],
+          [table, topic, 1, tree.length],
+        );
         definitions.add(JSON.stringify({ ...route, filter: all.filter }));
       }
     }
@@ -162,20 +160,24 @@ Deno.test("the rules of suggested tables", async (t) => {
     "a later choice finds its table, although another one has taken the name",
     async () => {
       await site.add([{ filter: "shed/old", table: "shed", columns: { payload: "TEXT" } }]);
-      await site.publish(["shed/a/door", "open"], ["shed/old", "4"], ["Shed/a", "1"], ["shed/c", {
-        value: 1,
-      }]);
+      await site.publish(
+        ["shed/a/door", "open"],
+        ["shed/old", "4"],
+        ["Shed/a", "1"],
+        ["shed/c", {
+          value: 1,
+        }],
+      );
       const first = await site.paste("shed/a/door");
-      assert.deepEqual([first.filter, first.route.table, first.table_in], [
-        "shed/a/#",
-        "shed2",
-        null,
-      ]);
+      assert.deepEqual(
+        [first.filter, first.route.table, first.table_in],
+        ["shed/a/#", "shed2", null],
+      );
       const later = await site.paste("shed/old", { filter: "shed/#" });
-      assert.deepEqual([later.route, later.table_in], [
-        { ...first.route, filter: "shed/#" },
-        "configuration",
-      ]);
+      assert.deepEqual(
+        [later.route, later.table_in],
+        [{ ...first.route, filter: "shed/#" }, "configuration"],
+      );
       assert.doesNotMatch(later.yaml, /columns|rollups|retention/);
       assert.deepEqual((await site.open("shed/old")).tables, ["shed2", "shed"]);
       assert.equal((await site.open("shed/c")).has_history, false);

@@ -40,10 +40,13 @@ const DEVICES: readonly (readonly [string, string, string, ...Message[]])[] = [
     ["zigbee2mqtt/attic/east", { temperature: 20, state: "ON" }],
     ["zigbee2mqtt/attic/west", { temperature: 22 }],
   ],
-  ["tele/+/SENSOR", "tasmota", "ENERGY_Power", ["tele/a/SENSOR", tasmota(20)], [
-    "tele/b/SENSOR",
-    tasmota(22),
-  ]],
+  [
+    "tele/+/SENSOR",
+    "tasmota",
+    "ENERGY_Power",
+    ["tele/a/SENSOR", tasmota(20)],
+    ["tele/b/SENSOR", tasmota(22)],
+  ],
   [
     "+/events/rpc",
     "shelly",
@@ -110,11 +113,17 @@ const DEVICES: readonly (readonly [string, string, string, ...Message[]])[] = [
       { Messages: [{ DataSetWriterId: 1, Payload: { [`T${Value}`]: { Value } } }] },
     ]),
   ],
-  ["rtl_433/+/events", "rtl_433_events", "temperature_C", ["rtl_433/pi/events", {
-    model: "Bresser",
-    id: 17,
-    temperature_C: 20,
-  }], ["rtl_433/pi/events", { model: "Nexus", id: 17, channel: 2, temperature_C: 22 }]],
+  [
+    "rtl_433/+/events",
+    "rtl_433_events",
+    "temperature_C",
+    ["rtl_433/pi/events", {
+      model: "Bresser",
+      id: 17,
+      temperature_C: 20,
+    }],
+    ["rtl_433/pi/events", { model: "Nexus", id: 17, channel: 2, temperature_C: 22 }],
+  ],
   ["probe/+", "probe", "t", ["probe/a", { t: 20 }], ["probe/b", { t: 22 }]],
   ["senml/+", "senml", "v", ["senml/a", [{ bn: "urn:1:", n: "T", v: 20 }, { n: "P", v: 22 }]]],
   ["telegraf/+", "telegraf", "fields_temp", [
@@ -231,9 +240,12 @@ Deno.test("the suggestion for a retained topic adds its key, which a reload appl
   hour.write("saguin.yaml", "broker: {log_level: info}\n");
   await hour.start("-c saguin.yaml", variables);
   const beside = await suggest();
-  assert.deepEqual([parse(beside.yaml).broker, beside.retained_key], [undefined, {
-    in_yaml: false,
-  }]);
+  assert.deepEqual(
+    [parse(beside.yaml).broker, beside.retained_key],
+    [undefined, {
+      in_yaml: false,
+    }],
+  );
   hour.edit(() => yaml);
   assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
   assert.equal((await suggest()).retained_key, null);

@@ -234,10 +234,12 @@ Deno.test("the filter covers the devices that send the same, and nothing of anot
     ["home/+", ["home/hall", reading], ["home/bath", reading], ["home/bell", "ON"]],
     ["home/+/temperature", ["home/hall/temperature", reading], ["home/hall/humidity", reading]],
     ["+/light/top/state", ["hall/light/top/state", state], ["bath/light/top/state", state]],
-    ["site/+/climate", ["site/a/climate", reading], ["site/a/relays", state], [
-      "site/b/climate",
-      reading,
-    ]],
+    [
+      "site/+/climate",
+      ["site/a/climate", reading],
+      ["site/a/relays", state],
+      ["site/b/climate", reading],
+    ],
     ["plant/+/+", ["plant/hall/kiln", reading], ["plant/yard/pump", reading]],
     ["z2m/up1/+", ["z2m/up1/a", state], ["z2m/up2/b", state], ["z2m/door/set", state]],
     ["zigbee2mqtt/+/availability", ["zigbee2mqtt/hall/availability", state]],

@@ -53,11 +53,10 @@ Deno.test("an ExpiringFifo gives up exactly its expired items, and keeps the ord
         while (fifo.takeExpired(now) !== undefined);
         model = model.filter(({ at }) => at > now);
       }
-      assert.deepEqual([[...fifo.values()], fifo.length, fifo.peek()], [
-        model,
-        model.length,
-        model[0],
-      ]);
+      assert.deepEqual(
+        [[...fifo.values()], fifo.length, fifo.peek()],
+        [model, model.length, model[0]],
+      );
     }
   });
   fc.assert(agrees, { seed: 1, numRuns: 50 });

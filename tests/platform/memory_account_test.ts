@@ -240,11 +240,12 @@ Deno.test("L14 a check does not pass the limit if the container is no larger", a
 
 Deno.test("a holder shrinks only where work would be refused, and nobody is refused for it", async () => {
   for (
-    const [mebibytes, ofQueue, shrinks] of [[840, 50, false], [920, 0, false], [860, 50, true], [
-      960,
-      0,
-      true,
-    ]]
+    const [mebibytes, ofQueue, shrinks] of [
+      [840, 50, false],
+      [920, 0, false],
+      [860, 50, true],
+      [960, 0, true],
+    ]
   ) {
     const { account, use, queues, later, admits } = await accountOf();
     let wanted = 0;

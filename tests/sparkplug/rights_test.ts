@@ -107,9 +107,10 @@ Deno.test("N93 a login back end is asked about the birth, and not about its cert
     status(acc === 2 || /^$|^spBv1.0\/(dairy|end)\//.test(`${topic}`) ? 200 : 401)
   );
   const urls = `url: "${backEnd.origin}/user", acl_url: "${backEnd.origin}/acl"`;
-  await using guarded = await Guarded.start({ mqtt: AWARE }, {
-    broker: `auth: {http: {dialect: go-auth, ${urls}}}`,
-  });
+  await using guarded = await Guarded.start(
+    { mqtt: AWARE },
+    { broker: `auth: {http: {dialect: go-auth, ${urls}}}` },
+  );
   using node = await guarded.client("node");
   for (const group of GROUPS) await guarded.publish(node, birthOf(group), group);
   using host = await guarded.client("host");

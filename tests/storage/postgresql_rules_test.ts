@@ -64,11 +64,10 @@ Deno.test("the LIKE pattern of a filter misses no matching topic, and takes % an
   ) {
     assert.ok(fits(filter, topic), `${filter} ${topic}`);
   }
-  assert.deepEqual([fits("a_b", "axb"), fits("a%", "ab"), fits("a/+", "b/c")], [
-    false,
-    false,
-    false,
-  ]);
+  assert.deepEqual(
+    [fits("a_b", "axb"), fits("a%", "ab"), fits("a/+", "b/c")],
+    [false, false, false],
+  );
 });
 
 Deno.test("a list of values may have NULL, and an empty one selects nothing", () => {

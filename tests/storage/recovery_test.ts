@@ -85,11 +85,11 @@ Deno.test("the alert lasts a day of running across restarts, and while a bridge 
   inDirectory(async (directory) => {
     (await started(directory)).recovery.foundDamage();
     for (
-      const [hours, cutOff, kinds] of [[23, false, ["salvage"]], [240, true, ["salvage"]], [
-        1,
-        false,
-        [],
-      ]] as const
+      const [hours, cutOff, kinds] of [
+        [23, false, ["salvage"]],
+        [240, true, ["salvage"]],
+        [1, false, []],
+      ] as const
     ) {
       const run = await started(directory, { isCutOff: () => cutOff });
       run.timers.passAtOnce(hours * HOUR);

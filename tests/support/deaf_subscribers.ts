@@ -10,10 +10,12 @@ const PAYLOAD = "x".repeat(300);
 const SLOW_MS = 50;
 
 /** Providers, each with the first level of a topic: a broadcast, a log, current values. */
-export const CASES = [["sqlite", "plain"], ["sqlite", "log"], ["sqlite", "values"], [
-  "memory",
-  "plain",
-]] as const;
+export const CASES = [
+  ["sqlite", "plain"],
+  ["sqlite", "log"],
+  ["sqlite", "values"],
+  ["memory", "plain"],
+] as const;
 
 export interface Latency {
   readonly median: number;

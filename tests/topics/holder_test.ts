@@ -112,9 +112,8 @@ Deno.test("02a 1.4 and I12: the holder is the first by exactness, in whatever or
     assert.deepEqual(again.claims, built.claims);
     for (let i = 0; i < 60; i++) {
       const topic = someTopic(random, 5);
-      const expected = filters.filter((filter) =>
-        plainMatches(filter, topic)
-      ).sort(plainExactness)[0];
+      const expected =
+        filters.filter((filter) => plainMatches(filter, topic)).sort(plainExactness)[0];
       if (expected !== undefined) held++;
       assert.equal(built.holder(topic), expected, `${topic} among ${filters.join(" ")}`);
       assert.equal(again.holder(topic), expected, `${topic} among the same, shuffled`);

@@ -17,8 +17,7 @@ type Kind = "memory" | "sqlite";
 const MAX_BYTES = 512 * 1024;
 const RESERVE = 8 * 1024 + 4 * 1024;
 const LIMITS = "max_message_size: 8KiB\nmax_header_bytes: 4KiB";
-const channels = (oldFor: string) =>
-  `events:
+const channels = (oldFor: string) => `events:
   type: append
 old:
   type: append

@@ -37,10 +37,10 @@ connect_timeout: 5s
     using modest = await WireClient.open(house.port);
     await modest.connect({ clientId: "modest", keepAlive: 10, properties: { sessionExpiry: 50 } });
     const { properties } = await modest.expectConnack();
-    assert.deepEqual([properties.serverKeepAlive, properties.sessionExpiry], [
-      undefined,
-      undefined,
-    ]);
+    assert.deepEqual(
+      [properties.serverKeepAlive, properties.sessionExpiry],
+      [undefined, undefined],
+    );
   },
 
   "max_keepalive holds for MQTT 5 clients that ask for more or for none, and not for 3.1.1": async (

@@ -209,10 +209,12 @@ rules("malformed input", {
       await published(client, "alias/b", "3", { properties: { topicAlias: 16 } });
       await published(client, "", "4", { properties: { topicAlias: 16 } });
       for (
-        const [topic, payload] of [["alias/a", "1"], ["alias/a", "2"], ["alias/b", "3"], [
-          "alias/b",
-          "4",
-        ]]
+        const [topic, payload] of [
+          ["alias/a", "1"],
+          ["alias/a", "2"],
+          ["alias/b", "3"],
+          ["alias/b", "4"],
+        ]
       ) {
         const got = await taken(reader, topic, payload);
         assert.equal(got.properties.topicAlias, undefined);

@@ -94,10 +94,10 @@ Deno.test("a denied feature ends shared subscriptions, Wills and kept sessions f
 Deno.test("a reload closes AMQP connections whose login or right to connect is gone", async () => {
   const port = freePort();
   const names = ["removed", "changed", "denied", "stays"];
-  await using guarded = await Guarded.start({ users: names, acl: users('"*": [amqp]') }, {
-    provider: "sqlite",
-    broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
-  });
+  await using guarded = await Guarded.start(
+    { users: names, acl: users('"*": [amqp]') },
+    { provider: "sqlite", broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}` },
+  );
   const clients = await Promise.all(
     names.map((user) => AmqpClient.connected(port, { user, password: SECRET })),
   );

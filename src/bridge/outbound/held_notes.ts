@@ -103,9 +103,10 @@ export class HeldNotes {
     const { store } = this.log.channel;
     const pace = new Pace(this.rule.deps.context.clock);
     for (let from = store.floor(), end = store.next(); from < end; await pace.yieldIfDue()) {
-      const page = await (topics === undefined
-        ? store.readFrom(from, PAGE_RECORDS, PAGE_BYTES)
-        : store.readMatching(from, topics, PAGE_RECORDS, PAGE_BYTES));
+      const page =
+        await (topics === undefined
+          ? store.readFrom(from, PAGE_RECORDS, PAGE_BYTES)
+          : store.readMatching(from, topics, PAGE_RECORDS, PAGE_BYTES));
       if (page.belowFloor) {
         from = page.floor;
       } else {

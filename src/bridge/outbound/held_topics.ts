@@ -297,9 +297,8 @@ export class HeldTopics {
       );
       from = Math.max(from + 1, page.belowFloor ? page.floor : page.next);
       if (page.belowFloor) continue;
-      left += page.records.filter(({ offset }) =>
-        offset <= last && !accepted.includes(offset)
-      ).length;
+      left +=
+        page.records.filter(({ offset }) => offset <= last && !accepted.includes(offset)).length;
       // A memory store answers at once.
       await nextTurn();
     }

@@ -32,15 +32,20 @@ export async function migratePostgresql(
     : [postgresqlToSqlite, placeOf(target), file];
   let total = 0;
   try {
-    const hadData = await move(file, target, { revision: REVISION, now: systemClock.wall() }, {
-      note,
-      progress: (text) => line.show(text),
-      copied(table, rows) {
-        line.clear();
-        total += rows;
-        if (rows > 0) on.stdout(`${visible(table)}: ${counted(rows, "row", "rows")}\n`);
+    const hadData = await move(
+      file,
+      target,
+      { revision: REVISION, now: systemClock.wall() },
+      {
+        note,
+        progress: (text) => line.show(text),
+        copied(table, rows) {
+          line.clear();
+          total += rows;
+          if (rows > 0) on.stdout(`${visible(table)}: ${counted(rows, "row", "rows")}\n`);
+        },
       },
-    });
+    );
     if (!hadData) {
       note(nothingToMove(from));
       return 1;

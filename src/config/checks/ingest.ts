@@ -121,10 +121,10 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
   }
   const shortest = new TextEncoder().encode(levels.join("/").replaceAll("+", "")).length;
   for (
-    const [key, least] of [["max_topic_levels", levels.length], [
-      "max_topic_length",
-      shortest,
-    ]] as const
+    const [key, least] of [
+      ["max_topic_levels", levels.length],
+      ["max_topic_length", shortest],
+    ] as const
   ) {
     const limit = settings.at(`broker.limits.${key}`);
     if (limit !== undefined && least > Number(limit.value)) {

@@ -30,11 +30,10 @@ Deno.test("start offers PLAIN, en_US and what works; tune offers what is configu
   }
   await client.send(amqp.startOk());
   const { channelMax, frameMax, heartbeat } = await client.expect("tune");
-  assert.deepEqual({ channelMax, frameMax, heartbeat }, {
-    channelMax: 100,
-    frameMax: 65_536,
-    heartbeat: 30,
-  });
+  assert.deepEqual(
+    { channelMax, frameMax, heartbeat },
+    { channelMax: 100, frameMax: 65_536, heartbeat: 30 },
+  );
   await client.send(amqp.tuneOk(100, 65_536, 30), amqp.open());
   assert.equal((await client.expect("open-ok")).reserved, "");
 });

@@ -153,12 +153,10 @@ Deno.test("an AMQP publish to amq.topic comes out as MQTT, durable subscribers a
   );
   assert.equal((await publisher.expect("ack")).delivery >= 1, true);
   const one = await live.expectPublish();
-  assert.deepEqual([one.topic, one.qos, one.retain, new TextDecoder().decode(one.payload)], [
-    "devices/valve7/cmd",
-    1,
-    false,
-    '{"open":false}',
-  ]);
+  assert.deepEqual(
+    [one.topic, one.qos, one.retain, new TextDecoder().decode(one.payload)],
+    ["devices/valve7/cmd", 1, false, '{"open":false}'],
+  );
   await live.puback(one.packetId!);
   const two = await live.expectPublish();
   assert.deepEqual([two.qos, new TextDecoder().decode(two.payload)], [0, "transient"]);

@@ -148,10 +148,13 @@ Deno.test("the pre-declared exchanges are there; others beginning amq. are not",
   await using house = await AmqpHouse.open();
   using client = await house.client();
   for (
-    const [name, type] of [["direct", "direct"], ["fanout", "fanout"], ["topic", "topic"], [
-      "headers",
-      "headers",
-    ], ["match", "headers"]]
+    const [name, type] of [
+      ["direct", "direct"],
+      ["fanout", "fanout"],
+      ["topic", "topic"],
+      ["headers", "headers"],
+      ["match", "headers"],
+    ]
   ) {
     await client.call(
       amqp.exchangeDeclare(1, `amq.${name}`, type, { durable: true }),

@@ -43,13 +43,10 @@ Deno.test("without actions the API shows everything and changes nothing", async 
   for (const path of ["queues/%2F", "queues/"]) {
     const { name, messages, messages_ready, messages_unacknowledged, consumers } =
       (await json(path))[1];
-    assert.deepEqual([name, messages, messages_ready, messages_unacknowledged, consumers], [
-      "q",
-      3,
-      2,
-      1,
-      0,
-    ]);
+    assert.deepEqual(
+      [name, messages, messages_ready, messages_unacknowledged, consumers],
+      ["q", 3, 2, 1, 0],
+    );
   }
   assert.equal((await json("queues/%2F/a%2Fb%20%C3%BC")).durable, true);
   assert.deepEqual((await json("queues?page=2&page_size=1&columns=name")).items, [{ name: "q" }]);
@@ -78,9 +75,11 @@ Deno.test("without actions the API shows everything and changes nothing", async 
 Deno.test("an action takes an operator without scopes and no foreign page, and is logged", async () => {
   await using broker = await managedBroker(true);
   const { api } = broker;
-  const others: Record<string, string>[] = [basic("watcher", "w"), {
-    Origin: "https://example.org",
-  }, { "Sec-Fetch-Site": "same-site" }];
+  const others: Record<string, string>[] = [
+    basic("watcher", "w"),
+    { Origin: "https://example.org" },
+    { "Sec-Fetch-Site": "same-site" },
+  ];
   for (const headers of others) {
     assert.equal((await api("GET queues", undefined, headers)).status, 200);
     assert.equal((await api("PUT queues/%2F/q", {}, headers)).status, 403);

@@ -171,10 +171,11 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
         },
         { name: "other", pattern: "direct", definition: { "alternate-exchange": "amq.fanout" } },
       ],
-      queues: [queue("", "short", { "x-message-ttl": 3_600_000 }), {
-        name: "poison",
-        type: "quorum",
-      }, { name: "rest" }],
+      queues: [
+        queue("", "short", { "x-message-ttl": 3_600_000 }),
+        { name: "poison", type: "quorum" },
+        { name: "rest" },
+      ],
       bindings: [{ source: "amq.fanout", destination: "rest" }],
     });
     assert.equal(status, 204);
@@ -268,19 +269,20 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     const url = `http://127.0.0.1:${broker.http}/api/bindings/%2F/e/amq.topic/q/rest`;
     const headers = basic("guest", "guest");
     for (
-      const binding of [{ routing_key: "a/#" }, { routing_key: "" }, {
-        routing_key: "k",
-        arguments: { b: 1, a: 2 },
-      }]
+      const binding of [
+        { routing_key: "a/#" },
+        { routing_key: "" },
+        { routing_key: "k", arguments: { b: 1, a: 2 } },
+      ]
     ) {
       const made = await fetch(url, { method: "POST", headers, body: JSON.stringify(binding) });
       await made.body?.cancel();
       const found = await (await fetch(new URL(made.headers.get("location")!, url), { headers }))
         .json();
-      assert.deepEqual([found.routing_key, found.arguments], [
-        binding.routing_key,
-        binding.arguments ?? {},
-      ]);
+      assert.deepEqual(
+        [found.routing_key, found.arguments],
+        [binding.routing_key, binding.arguments ?? {}],
+      );
     }
   });
 });

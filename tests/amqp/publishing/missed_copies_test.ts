@@ -13,8 +13,9 @@ const QUOTA_EXCEEDED = 0x97;
 
 /** `dash` may only read. `plant`, `setup` and MQTT clients may write too, unless they are `removed`. */
 function grant({ house }: AmqpHouse, ...removed: string[]): void {
-  const role = (verbs: string) =>
-    `[{broker: amqp, allow: [connect]}, {amqp: "*", allow: [configure, write, read]},
+  const role = (
+    verbs: string,
+  ) => `[{broker: amqp, allow: [connect]}, {amqp: "*", allow: [configure, write, read]},
       {topic: "#", allow: [${verbs}]}, {channel: events, allow: [${verbs}]}]`;
   const users = Object.entries({ dash: "reader", plant: "writer", setup: "writer", "*": "writer" })
     .map(([user, role]) => `"${user}": [${removed.includes(user) ? "gone" : role}]`);
@@ -211,8 +212,10 @@ Deno.test("A74 the same holds for a way into amq.topic, and for an alternate exc
   const args = { "alternate-exchange": "amq.fanout" };
   await setup.call(amqp.exchangeDeclare(1, "orders", "direct", { args }), "exchange.declare-ok");
   await setup.call(amqp.exchangeBind(1, "amq.topic", "amq.direct", "k"), "exchange.bind-ok");
-  const answers =
-    async () => [await byAmqp(plant, "orders", "k"), await byAmqp(plant, "amq.direct", "k")];
+  const answers = async () => [
+    await byAmqp(plant, "orders", "k"),
+    await byAmqp(plant, "amq.direct", "k"),
+  ];
   assert.deepEqual(await answers(), ["ack", "ack"]);
   grant(house, "setup");
   assert.deepEqual(await answers(), ["nack", "nack"]);

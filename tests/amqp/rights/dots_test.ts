@@ -21,27 +21,35 @@ const PANEL = [writes("home/#"), denied("home/locks/#")];
 const CASES: [Rule[], string, string[], string[]][] = [
   [PANEL, "home/locks.front", ["home.#"], ["home.locks.*", "home.locks.front", "#.front", "*.*.*"]],
   [PANEL, "home/lights.front", ["home.lights.*", "home.*.*"], []],
-  [[writes("home/+")], "home/locks.front", ["#", "home.locks.front"], [
-    "home.locks.*",
-    "home.*.front",
-  ]],
+  [
+    [writes("home/+")],
+    "home/locks.front",
+    ["#", "home.locks.front"],
+    ["home.locks.*", "home.*.front"],
+  ],
   [
     [writes("sensors/+/temp")],
     "sensors/10.0.0.5/temp",
     ["sensors.#", "#.temp", "sensors.10.0.0.5.#", "#.10.0.0.5.*", "sensors.10.0.0.5.temp"],
     ["sensors.10.#", "sensors.10.0.0.*.temp", "sensors.*.*.*.*.temp"],
   ],
-  [[writes("sensors/+/temp"), denied("sensors/10/#")], "sensors/10.0.0.5/temp", ["sensors.#"], [
-    "sensors.10.0.0.5.#",
-  ]],
+  [
+    [writes("sensors/+/temp"), denied("sensors/10/#")],
+    "sensors/10.0.0.5/temp",
+    ["sensors.#"],
+    ["sensors.10.0.0.5.#"],
+  ],
   [[writes("+/+")], "a.b/c.d", ["a.b.c.d"], ["a.b.#", "#.c.d"]],
   [[writes("fw/v1.2/#")], "fw/v1.2/x", ["fw.v1.*.x"], []],
   [[writes("by/%u/#")], "by/dev.1/x", ["by.dev.*.x"], []],
   [[writes("#"), denied("+/locks/#")], "a.b/locks.front", [], ["a.b.locks.*"]],
   [[{ channel: "events", allow: ["write"] }], "iot/pump.state", ["iot.#"], ["iot.*.state"]],
-  [[{ channel: "state", allow: ["write"] }], "iot/10.0.0.5/state", ["iot.10.0.0.5.state"], [
-    "iot.10.#",
-  ]],
+  [
+    [{ channel: "state", allow: ["write"] }],
+    "iot/10.0.0.5/state",
+    ["iot.10.0.0.5.state"],
+    ["iot.10.#"],
+  ],
   [[writes("#")], "bank/vault.door", ["bank.#"], ["bank.vault.*"]],
 ];
 

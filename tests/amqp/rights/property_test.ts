@@ -55,9 +55,14 @@ const EVERYBODY: Rule[] = [
 
 const GRANTS: Rule[] = [
   ...["read", "write"].flatMap((verb) =>
-    [{ topic: "#" }, { topic: "home/+" }, { topic: "home/#" }, { topic: "%c/#" }, {
-      channel: "log",
-    }, { channel: "state" }]
+    [
+      { topic: "#" },
+      { topic: "home/+" },
+      { topic: "home/#" },
+      { topic: "%c/#" },
+      { channel: "log" },
+      { channel: "state" },
+    ]
       .map((subject) => ({ ...subject, allow: [verb] }))
   ),
   ...["configure", "write", "read"].map((verb) => ({ amqp: "own-*", allow: [verb] })),
@@ -301,11 +306,11 @@ async function play(site: RightsSite, scenario: Scenario, rules: Rules): Promise
   const { keys, lockedDownLater } = scenario;
   const achieved = new Set<string>();
   const id = crypto.randomUUID();
-  const readers = [{ user: "root", by: "binding", filter: "#" }, {
-    user: "root",
-    by: "binding",
-    filter: "+/+/+",
-  }, ...scenario.readers];
+  const readers = [
+    { user: "root", by: "binding", filter: "#" },
+    { user: "root", by: "binding", filter: "+/+/+" },
+    ...scenario.readers,
+  ];
   const collectors = new Map<number, () => Promise<string[]>>();
   const startReading = async (when: (by: string) => boolean) => {
     for (const [i, { user, by, filter }] of readers.entries()) {
@@ -364,9 +369,10 @@ async function playAndClear(
 }
 
 Deno.test("R19 removing a grant never allows more, and nobody receives what the file forbids", async () => {
-  await using site = await RightsSite.start({ root: ROOT, ann: [], bob: [] }, {
-    channels: CHANNELS,
-  });
+  await using site = await RightsSite.start(
+    { root: ROOT, ann: [], bob: [] },
+    { channels: CHANNELS },
+  );
   let [deliveries, narrowed] = [0, 0];
   await fc.assert(
     fc.asyncProperty(scenarios, async (scenario) => {
@@ -391,11 +397,14 @@ Deno.test("R19 removing a grant never allows more, and nobody receives what the 
 const HOSTS = ["/", "shop", "lab"];
 
 Deno.test("nothing passes between virtual hosts, and a rule counts only in its own host", async () => {
-  await using site = await RightsSite.start({
-    root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
-    ann: ROOT,
-    bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],
-  }, { channels: CHANNELS });
+  await using site = await RightsSite.start(
+    {
+      root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
+      ann: ROOT,
+      bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],
+    },
+    { channels: CHANNELS },
+  );
   for (const host of HOSTS.slice(1)) await site.addHost(host);
   for (const login of ["ann@shop", "bob@/"]) {
     await assert.rejects(site.amqp(login), /530|NOT_ALLOWED/);

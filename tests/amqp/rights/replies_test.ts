@@ -137,9 +137,10 @@ Deno.test("a request that waited over a restart is answered at its Response Topi
 
 Deno.test("an AMQP request that waited over a restart is answered in its reply queue", async () => {
   const caller = [ALL_NAMES, { topic: "ask", allow: ["write"] }];
-  await using site = await RightsSite.start({ ...RULES, caller }, {
-    channels: "jobs: {type: queue, filter: jobs}",
-  });
+  await using site = await RightsSite.start(
+    { ...RULES, caller },
+    { channels: "jobs: {type: queue, filter: jobs}" },
+  );
   await site.does("server", ...boundQueue("requests", "ask"));
   const properties = { replyTo: "replies.app", correlationId: "7", deliveryMode: 2 };
   await site.does(

@@ -135,10 +135,11 @@ Deno.test("R14 over AMQP a grant with %c gives nothing, and a denial with %c hol
   await using site = await RightsSite.start({ app });
   assert.equal(await site.attempt("app", ...boundQueue("q", ".locks.#")), 403);
   for (
-    const [key, outcome] of [[".locks", 403], ["home.a.lock", 403], [
-      "home.a.lamp",
-      "done",
-    ]] as const
+    const [key, outcome] of [
+      [".locks", 403],
+      ["home.a.lock", 403],
+      ["home.a.lamp", "done"],
+    ] as const
   ) {
     assert.equal(await site.attempt("app", amqp.publish(1, "amq.topic", key, "m")), outcome, key);
   }

@@ -500,10 +500,12 @@ type Shape = readonly (readonly [
   domain: "u8" | "u16" | "u32" | "u64" | "short" | "long" | "bit" | "table",
 ])[];
 
-const CLOSE_SHAPE: Shape = [["code", "u16"], ["text", "short"], ["classId", "u16"], [
-  "methodId",
-  "u16",
-]];
+const CLOSE_SHAPE: Shape = [
+  ["code", "u16"],
+  ["text", "short"],
+  ["classId", "u16"],
+  ["methodId", "u16"],
+];
 
 const SERVER_METHODS: Readonly<Record<string, readonly [name: string, shape: Shape]>> = {
   "10.10": ["start", [
@@ -537,10 +539,12 @@ const SERVER_METHODS: Readonly<Record<string, readonly [name: string, shape: Sha
   "60.21": ["consume-ok", [["tag", "short"]]],
   "60.30": ["cancel", [["tag", "short"], ["noWait", "bit"]]],
   "60.31": ["cancel-ok", [["tag", "short"]]],
-  "60.50": ["return", [["code", "u16"], ["text", "short"], ["exchange", "short"], [
-    "key",
-    "short",
-  ]]],
+  "60.50": ["return", [
+    ["code", "u16"],
+    ["text", "short"],
+    ["exchange", "short"],
+    ["key", "short"],
+  ]],
   "60.60": ["deliver", [
     ["tag", "short"],
     ["delivery", "u64"],

@@ -216,10 +216,15 @@ Deno.test("what the server writes is what a client reads", () => {
 
 Deno.test("a body is cut at the agreed frame size, an empty one has no body frame", () => {
   for (
-    const [size, frameMax] of [[0, 4096], [1, 4096], [4088, 4096], [4089, 4096], [100_000, 4096], [
-      300_000,
-      131_072,
-    ], [40_000, 131_072]]
+    const [size, frameMax] of [
+      [0, 4096],
+      [1, 4096],
+      [4088, 4096],
+      [4089, 4096],
+      [100_000, 4096],
+      [300_000, 131_072],
+      [40_000, 131_072],
+    ]
   ) {
     const body = new Uint8Array(size).map((_, i) => i * 7);
     const message = new AmqpMessageBuilder("", "k").body(body).build();

@@ -97,11 +97,11 @@ const CASES: readonly Case[] = [
       "{channel: tasks, allow: [write]}",
       "{topic: x, allow: [write]}",
     ],
-    [["delete", "plant/pump/p1/rpm", "pump-log"], ["delete", "tasks/a", "tasks"], [
-      "delete",
-      "x",
-      BROADCAST,
-    ]],
+    [
+      ["delete", "plant/pump/p1/rpm", "pump-log"],
+      ["delete", "tasks/a", "tasks"],
+      ["delete", "x", BROADCAST],
+    ],
     [],
   ],
   [
@@ -153,10 +153,11 @@ const CASES: readonly Case[] = [
       "{channel: tank-log, allow: [read]}",
       "{topic: plant/tank/t1/temp, allow: [read]}",
     ],
-    [["subscribe", "plant/tank/t1/level"], ["subscribe", "plant/tank/+/alarm"], [
-      "subscribe",
-      "plant/tank/t1/temp",
-    ]],
+    [
+      ["subscribe", "plant/tank/t1/level"],
+      ["subscribe", "plant/tank/+/alarm"],
+      ["subscribe", "plant/tank/t1/temp"],
+    ],
     [["subscribe", "plant/tank/t1/+"]],
   ],
   [
@@ -248,10 +249,11 @@ const CASES: readonly Case[] = [
     "seek, and the topic of its answers",
     ["{channel: pump-log, filter: plant/pump/p1/#, allow: [seek]}"],
     [["seek", "pump-log"], ["subscribe", "$saguin/consumer/pump-log/seek/reply"]],
-    [["seek", "tank-log"], ["subscribe", "$saguin/consumer/tank-log/seek/reply"], [
-      "seek",
-      "nosuch",
-    ]],
+    [
+      ["seek", "tank-log"],
+      ["subscribe", "$saguin/consumer/tank-log/seek/reply"],
+      ["seek", "nosuch"],
+    ],
   ],
   [
     "a dead-letter channel is read by its own name",
@@ -266,11 +268,10 @@ const CASES: readonly Case[] = [
   [
     "braces stand for every spelling",
     ['{channel: tank-log, filter: "plant/tank/{t1,t2}/{level,alarm}", allow: [write]}'],
-    [["publish", "plant/tank/t1/level", "tank-log"], [
-      "publish",
-      "plant/tank/t2/alarm",
-      "tank-log",
-    ]],
+    [
+      ["publish", "plant/tank/t1/level", "tank-log"],
+      ["publish", "plant/tank/t2/alarm", "tank-log"],
+    ],
     [["publish", "plant/tank/t3/level", "tank-log"]],
   ],
   [

@@ -24,11 +24,10 @@ Deno.test("few filters are compared anew, and a whole channel not at all", () =>
   assert.deepEqual([few.includes("a/x"), few.includes("c/x"), few.remembered], [true, false, 0]);
   const whole = reach();
   whole.whole = true;
-  assert.deepEqual([whole.includes("any/thing"), whole.covers("#"), whole.remembered], [
-    true,
-    true,
-    0,
-  ]);
+  assert.deepEqual(
+    [whole.includes("any/thing"), whole.covers("#"), whole.remembered],
+    [true, true, 0],
+  );
 });
 
 Deno.test("one filter has to cover, several together do not", () => {

@@ -375,11 +375,10 @@ users:
   assert.deepEqual(meter.clientIds, ["%u-*"]);
   assert.deepEqual(meter.limits, { messagesPerSecond: 100, bytesPerSecond: 65_536 });
   assert.deepEqual(meter.roles.map(({ name }) => name), ["meter"]);
-  assert.deepEqual([desk.clientIds, desk.limits, desk.roles[0].name], [
-    undefined,
-    undefined,
-    "duty",
-  ]);
+  assert.deepEqual(
+    [desk.clientIds, desk.limits, desk.roles[0].name],
+    [undefined, undefined, "duty"],
+  );
 });
 
 Deno.test("limits with one key leave the other unbounded, and with none both", () => {

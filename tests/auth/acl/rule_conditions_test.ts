@@ -106,11 +106,14 @@ Deno.test("conditions in the rules of a back end and of a token", async (t) => {
   const token = withSecret(SECRET, { acl });
   await using backEnd = new TestBackEnd(() => Response.json({ result: "allow", acl }));
   const port = freePort();
-  await using guarded = await Guarded.start({}, {
-    broker: `http: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n` +
-      `auth: {jwt: {secret: ${SECRET}}, http: {dialect: emqx, url: "${backEnd.origin}", ` +
-      'body: {username: "${username}"}}}',
-  });
+  await using guarded = await Guarded.start(
+    {},
+    {
+      broker: `http: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n` +
+        `auth: {jwt: {secret: ${SECRET}}, http: {dialect: emqx, url: "${backEnd.origin}", ` +
+        'body: {username: "${username}"}}}',
+    },
+  );
 
   await t.step("G1.6 a rule grants nothing if one of EMQX's conditions is false", async () => {
     for (const password of ["for the back end", token]) {

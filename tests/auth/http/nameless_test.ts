@@ -15,14 +15,17 @@ Deno.test("a client without a user name is put to a back end of EMQX", async () 
   });
   const [amqp, http, open] = [freePort(), freePort(), freePort()];
   const at = (port: number) => `address: "127.0.0.1:${port}"`;
-  await using guarded = await Guarded.start({ users: ["local"] }, {
-    provider: "sqlite",
-    broker: `auth: {http: {dialect: emqx, url: "${backEnd.origin}"}}\n` +
-      `amqp: {listen: {tcp: {${at(amqp)}}}}\n` +
-      `http: {listen: {tcp: [{name: a, ${at(http)}}, {name: b, ${
-        at(open)
-      }, allow_anonymous: true}]}}`,
-  });
+  await using guarded = await Guarded.start(
+    { users: ["local"] },
+    {
+      provider: "sqlite",
+      broker: `auth: {http: {dialect: emqx, url: "${backEnd.origin}"}}\n` +
+        `amqp: {listen: {tcp: {${at(amqp)}}}}\n` +
+        `http: {listen: {tcp: [{name: a, ${at(http)}}, {name: b, ${
+          at(open)
+        }, allow_anonymous: true}]}}`,
+    },
+  );
   await guarded.broker.line(/the broker is running/);
   const code = async (clientId: string, options: ConnectOptions = {}) => {
     const nameless = { userName: undefined, password: undefined, clientId, ...options };
@@ -60,11 +63,14 @@ Deno.test("what waits for a nameless client of the back end is not for others", 
   const http = freePort();
   const open = (port: number) =>
     `{listen: {tcp: {address: "127.0.0.1:${port}", allow_anonymous: true}}}`;
-  await using guarded = await Guarded.start({ listener: "allow_anonymous: true" }, {
-    provider: "sqlite",
-    broker: `auth: {http: {dialect: emqx, url: "${backEnd.origin}"}}\n` +
-      `http: ${open(http)}`,
-  });
+  await using guarded = await Guarded.start(
+    { listener: "allow_anonymous: true" },
+    {
+      provider: "sqlite",
+      broker: `auth: {http: {dialect: emqx, url: "${backEnd.origin}"}}\n` +
+        `http: ${open(http)}`,
+    },
+  );
   await guarded.broker.line(/the broker is running/);
   const kept = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
   const publish = async (topic: string) => {
@@ -112,12 +118,15 @@ Deno.test("a queue of a nameless client of the back end is not an anonymous clie
     `roles: {r: [{topic: "a/#", allow: [read, write]}, {broker: amqp, allow: [connect]}],\n` +
     `  other: [{amqp: reserved, allow: [read]}]}\n` +
     `users: {"*": {roles: [r]}}\n`;
-  await using guarded = await Guarded.start({ acl }, {
-    provider: "sqlite",
-    broker: `auth: {http: {dialect: emqx, url: "${backEnd.origin}"}}\n` +
-      `amqp: {listen: {tcp: [{name: a, address: "127.0.0.1:${closed}"}, ` +
-      `{name: b, address: "127.0.0.1:${open}", allow_anonymous: true}]}}`,
-  });
+  await using guarded = await Guarded.start(
+    { acl },
+    {
+      provider: "sqlite",
+      broker: `auth: {http: {dialect: emqx, url: "${backEnd.origin}"}}\n` +
+        `amqp: {listen: {tcp: [{name: a, address: "127.0.0.1:${closed}"}, ` +
+        `{name: b, address: "127.0.0.1:${open}", allow_anonymous: true}]}}`,
+    },
+  );
   await guarded.broker.line(/the broker is running/);
   using meter = await AmqpClient.connected(closed, { user: "", password: "key" });
   await meter.declare("inbox");

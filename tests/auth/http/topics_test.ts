@@ -55,10 +55,13 @@ async function publishAll(guarded: Guarded, client: WireClient, below: string, n
 Deno.test("a back end that decides topics", async (t) => {
   await using backEnd = new TestBackEnd(decide);
   const amqp = freePort();
-  await using gateway = await Gateway.start({}, {
-    provider: "sqlite",
-    broker: `${keysOf(backEnd)}\namqp: {listen: {tcp: {address: "127.0.0.1:${amqp}"}}}`,
-  });
+  await using gateway = await Gateway.start(
+    {},
+    {
+      provider: "sqlite",
+      broker: `${keysOf(backEnd)}\namqp: {listen: {tcp: {address: "127.0.0.1:${amqp}"}}}`,
+    },
+  );
   const { guarded, guarded: { broker } } = gateway;
   let root = await guarded.client("root");
   const asked = (fields: Question["fields"], times = 1) =>

@@ -111,10 +111,10 @@ Deno.test("a key set from a server", async (t) => {
       await site.broker.line(/msg="keys for tokens".*keys=1/);
       server.answer = () => new Response("", { status: 500 });
       await site.killAndStart();
-      assert.deepEqual([await site.connack(first.token()), await site.connack(second.token())], [
-        0x88,
-        0,
-      ]);
+      assert.deepEqual(
+        [await site.connack(first.token()), await site.connack(second.token())],
+        [0x88, 0],
+      );
     },
   );
 });
@@ -150,10 +150,11 @@ Deno.test("keys in any base64 verify tokens, and a skipped key is named", async 
 Deno.test("a full provider still stores a key set without a removed key", async () => {
   const [old, ...fresh] = Array.from({ length: 40 }, (_, i) => new Signer("ES256", `${i}`));
   await using server = new KeySetServer(() => new Response(keySet(old)));
-  await using site = await TokenSite.start(`jwks_url: "${server.url}", ${ADDRESSED}`, {}, {
-    providerKeys: "max_bytes: 400KiB",
-    limits: "max_message_size: 8KiB",
-  });
+  await using site = await TokenSite.start(
+    `jwks_url: "${server.url}", ${ADDRESSED}`,
+    {},
+    { providerKeys: "max_bytes: 400KiB", limits: "max_message_size: 8KiB" },
+  );
   await site.broker.line(/msg="keys for tokens"/);
   using writer = await site.mqtt(old.token());
   do await writer.publish({ topic: "log/a", payload: "x".repeat(3_000), qos: 1 }); while (

@@ -156,10 +156,10 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
       await removed.expectClose(0x87);
       await removedAmqp.expectClose(320);
       await guarded.publish(kept, "log/a", "x");
-      assert.deepEqual([await site.connack(rsa.token()), await site.connack(other.token())], [
-        0x86,
-        0,
-      ]);
+      assert.deepEqual(
+        [await site.connack(rsa.token()), await site.connack(other.token())],
+        [0x86, 0],
+      );
     },
   );
 

@@ -231,10 +231,10 @@ Deno.test("run-time users", async (t) => {
     "a user publishes over HTTP while its roles and its state allow it",
     async () => {
       await site.add("app", "sensor");
-      assert.deepEqual([await site.posted("app", "plant/x"), await site.posted("app", "lobby/x")], [
-        202,
-        403,
-      ]);
+      assert.deepEqual(
+        [await site.posted("app", "plant/x"), await site.posted("app", "lobby/x")],
+        [202, 403],
+      );
       await site.post("change", "app", { roles: ["panel"] });
       assert.equal(await site.posted("app", "plant/x"), 403);
       await site.post("disable", "app");

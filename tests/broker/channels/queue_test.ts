@@ -391,10 +391,11 @@ Deno.test("an answer that fits nothing is ignored and logged", async () => {
 });
 
 Deno.test("D14.14 an attempt counts at PUBACK or at the answer, whichever comes first, once", async () => {
-  const orders: ("puback" | "return")[][] = [["return"], ["return", "puback"], [
-    "puback",
-    "return",
-  ]];
+  const orders: ("puback" | "return")[][] = [
+    ["return"],
+    ["return", "puback"],
+    ["puback", "return"],
+  ];
   for (const order of orders) {
     const rig = await QueueRig.open();
     rig.publish("a");

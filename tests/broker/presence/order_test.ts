@@ -73,8 +73,9 @@ Deno.test("H4.10 a latest channel that has both events keeps only the last one o
 });
 
 Deno.test("H4.10 a refused disconnect holds back the next connect of an MQTT bridge", async () => {
-  const acl = (filter: string) =>
-    `roles: {site: [{topic: "#", allow: [read]}, {topic: "${filter}", allow: [write]}]}
+  const acl = (
+    filter: string,
+  ) => `roles: {site: [{topic: "#", allow: [read]}, {topic: "${filter}", allow: [write]}]}
 anonymous: [site]\n`;
   await using peer = await BrokerProcess.start((place) => {
     Deno.writeTextFileSync(`${place.directory}/acl.yaml`, acl("site/+/connected"));

@@ -36,13 +36,16 @@ function changedSite(text: string, wanted) {
 
 const textOf = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units) });
 const MARKS = ['"', "'", "$&", "$'", "$1", "%", "{", "}", ":", "ü", "*", "`"];
-const choices = fc.record({
-  backupDir: textOf(...MARKS, " ", " #", "\\", ": ").map((text) => `/mnt/a${text}z`),
-  backupFiles: fc.boolean(),
-  tls: fc.boolean(),
-  remotePage: fc.boolean(),
-  phone: fc.option(textOf(...MARKS).map((text) => `http://127.0.0.1/a${text}`), { nil: "" }),
-}, { noNullPrototype: true });
+const choices = fc.record(
+  {
+    backupDir: textOf(...MARKS, " ", " #", "\\", ": ").map((text) => `/mnt/a${text}z`),
+    backupFiles: fc.boolean(),
+    tls: fc.boolean(),
+    remotePage: fc.boolean(),
+    phone: fc.option(textOf(...MARKS).map((text) => `http://127.0.0.1/a${text}`), { nil: "" }),
+  },
+  { noNullPrototype: true },
+);
 
 Deno.test("folders and URLs stay text, and a later flag changes only its own lines", async () => {
   const edited = (text: string) => text.replace("# replay:", "replay:") + "# mine\n";

@@ -77,10 +77,14 @@ Deno.test("HTTP readers have the rights of an MQTT subscriber", async (test) => 
       seed,
       numRuns: 10 * CAMPAIGN,
       endOnFailure: true,
-      examples: [[[READS, false]], [[[marker.replace("z/z/z", "a/#")], true]], [[
-        [READS[1]],
-        false,
-      ]]],
+      examples: [
+        [[READS, false]],
+        [[[marker.replace("z/z/z", "a/#")], true]],
+        [[
+          [READS[1]],
+          false,
+        ]],
+      ],
     });
     assert.ok(outcomes.has("refused") && outcomes.size > 3, `only ${[...outcomes]}`);
   });

@@ -21,21 +21,23 @@ const CASES: Record<string, readonly [command: string[], expected: string[]]> = 
     [...CELERY, "quorum"],
     ["countdown celery_delayed_0 celery_delayed_1", "chord 12", ...CELERY_ENDS],
   ],
-  "NestJS: requests by direct reply-to, and events": [[...NODE, "nest"], [
-    "send 2 4 6",
-    "emit hello",
-  ]],
-  "amqp-connection-manager: goes on over a new connection": [[...NODE, "manager"], [
-    "connected",
-    "connected again",
-  ]],
-  "Rascal: delayed retries, then a dead letter": [[...NODE, "rascal"], [
-    "order 7 rejected after 3",
-  ]],
+  "NestJS: requests by direct reply-to, and events": [
+    [...NODE, "nest"],
+    ["send 2 4 6", "emit hello"],
+  ],
+  "amqp-connection-manager: goes on over a new connection": [
+    [...NODE, "manager"],
+    ["connected", "connected again"],
+  ],
+  "Rascal: delayed retries, then a dead letter": [
+    [...NODE, "rascal"],
+    ["order 7 rejected after 3"],
+  ],
   "amqplib: closes with publishes in its buffer": [[...NODE, "amqplib"], ["closed"]],
-  "php-amqplib: logs in by AMQPLAIN and reads x-death": [["php", `${HERE}client.php`], [
-    "hello expired 1",
-  ]],
+  "php-amqplib: logs in by AMQPLAIN and reads x-death": [
+    ["php", `${HERE}client.php`],
+    ["hello expired 1"],
+  ],
   "aio-pika and aioamqp: calls, a transaction, the header of 0-9": [
     ["/usr/bin/python3", `${HERE}python_clients.py`],
     ["aio-pika rpc 42", "aioamqp committed"],

@@ -92,9 +92,10 @@ async function rascal() {
     subscriptions: { work: { queue: "work" }, failed: { queue: "failed" } },
   };
   const broker = await BrokerAsPromised.create(withDefaultConfig({ vhosts: { "/": vhost } }));
-  const recovery = [{ strategy: "forward", publication: "later", attempts: 2, xDeathFix: true }, {
-    strategy: "nack",
-  }];
+  const recovery = [
+    { strategy: "forward", publication: "later", attempts: 2, xDeathFix: true },
+    { strategy: "nack" },
+  ];
   let attempts = 0;
   (await broker.subscribe("work")).on("message", (_message, _content, settle) => {
     settle(new Error(`attempt ${++attempts}`), recovery);

@@ -181,8 +181,8 @@ Deno.test("a dashboard that another server hands to a browser connects and shows
   const page = `<p></p>
     <script>${Deno.readTextFileSync(`${INTEROP}node_modules/mqtt/dist/mqtt.min.js`)}</script>
     <script>mqtt.connect("ws://127.0.0.1:${
-    hub.port(8083)
-  }", {username: "people", password: "${PASSWORD}"})
+      hub.port(8083)
+    }", {username: "people", password: "${PASSWORD}"})
       .subscribe("home/+/state/#")
       .on("message", (topic, value) => document.querySelector("p").append(topic + " " + value));
     </script>`;

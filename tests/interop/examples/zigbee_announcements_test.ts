@@ -109,11 +109,12 @@ const SHOWN: Readonly<Record<string, readonly Shown[]>> = {
   "cellar/washer": [["Water leak", false, "dry"], ["Battery low", true, "low"]],
   "Landing": [["Smoke", false, "clear"], BATTERY_OK],
   "Kitchen": [["Smoke", true, "detected"], BATTERY_OK],
-  "Freezer": [["Switch", true, "on"], ["Power", 85, "W"], ["Current", 0.37, "A"], [
-    "Energy",
-    12.34,
-    "kWh",
-  ]],
+  "Freezer": [
+    ["Switch", true, "on"],
+    ["Power", 85, "W"],
+    ["Current", 0.37, "A"],
+    ["Energy", 12.34, "kWh"],
+  ],
   "Desk lamp": [["Light", false, "off"]],
   "Radiator": [["Local temperature", 19.3, "°C"]],
   "Hall switch": [["Switch left", true, "on"], ["Switch right", false, "off"]],
@@ -194,10 +195,10 @@ for (
       const hazards = lines.filter(({ values }) => values.some(({ hazard }) => hazard));
       assert.deepEqual(namesOf(hazards), ["Kitchen", "cellar/boiler"]);
       const low = lines.filter(({ low_battery }) => low_battery);
-      assert.deepEqual(low.map(({ name, battery }) => [name, battery]).sort(), [["Front door", 4], [
-        "cellar/washer",
-        null,
-      ]]);
+      assert.deepEqual(low.map(({ name, battery }) => [name, battery]).sort(), [
+        ["Front door", 4],
+        ["cellar/washer", null],
+      ]);
     });
 
     await t.step("a killed Zigbee2MQTT is the only line that goes offline", async () => {

@@ -33,16 +33,19 @@ export async function assertMonth(kind: Kind, random: Random): Promise<void> {
   await using server = await PostgresServer.start();
   await using store = await Store.create(kind, server);
   using phone = new Phone();
-  await using site = await AlertSite.start({ rules: { ...RULES } }, {
-    edit(document) {
-      document.broker.storage.providers.store = store.provider;
-      document.ingest.routes = Object.keys(RULES).map((table) => (
-        { filter: `${table}/+`, table, columns: { ts: "TIMESTAMP", temp: "REAL" } }
-      ));
-      const hook = phone.webhook(["$SYS/alerts/#"], { format: "raw", keep: "16MiB" });
-      document.bridges = { phone: hook };
+  await using site = await AlertSite.start(
+    { rules: { ...RULES } },
+    {
+      edit(document) {
+        document.broker.storage.providers.store = store.provider;
+        document.ingest.routes = Object.keys(RULES).map((table) => (
+          { filter: `${table}/+`, table, columns: { ts: "TIMESTAMP", temp: "REAL" } }
+        ));
+        const hook = phone.webhook(["$SYS/alerts/#"], { format: "raw", keep: "16MiB" });
+        document.bridges = { phone: hook };
+      },
     },
-  });
+  );
   const ledger = new MonthLedger();
   const devices = [
     ...sensorsWithClocks(random),

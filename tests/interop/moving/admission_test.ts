@@ -148,10 +148,12 @@ function fixedListeners(): Drawn<typeof installation>["listeners"] {
     "certfile server.pem\nkeyfile server.key\ncafile three.pem\nrequire_certificate true";
   const certified = Object.keys(CERTIFICATES).map((certificate) => ({ ...good, certificate }));
   return [
-    [plain, [good, { ...good, address: "127.0.0.1" }, { ...good, login: "twice:old" }, {
-      ...good,
-      login: "",
-    }]],
+    [plain, [
+      good,
+      { ...good, address: "127.0.0.1" },
+      { ...good, login: "twice:old" },
+      { ...good, login: "" },
+    ]],
     [{ ...plain, tls: `${mutual}\nuse_identity_as_username true` }, certified],
     [{ ...plain, tls: `${mutual}\nuse_subject_as_username true\ncrlfile revoked.pem` }, certified],
   ];

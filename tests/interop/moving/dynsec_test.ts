@@ -199,10 +199,10 @@ Deno.test("an installation made with mosquitto_ctrl dynsec moves over", async (t
     assert.match(said, /listener accepts every filter/);
     await using _saguin = await installed.start();
     const ours = await matrix(installed, logins);
-    assert.deepEqual([...theirs.difference(ours)], [
-      "bob: write dev/1",
-      "bob: get hall/key by hall/#",
-    ]);
+    assert.deepEqual(
+      [...theirs.difference(ours)],
+      ["bob: write dev/1", "bob: get hall/key by hall/#"],
+    );
     assert.deepEqual([...reached(ours).difference(reached(theirs))], []);
   });
 });

@@ -151,11 +151,11 @@ Deno.test("a sender's values outlast much data, and only its data can be overdue
     (await site.get(`ingest/sparkplug/${query}`)).rows as Record<string, unknown>[];
   assert.deepEqual(
     (await listed("devices?by=_sender")).map((row) => [row._topic, row.temperature, row._silent]),
-    [[topic("DDATA"), 21, 1], [topic("DDATA", "line/vat"), 21, 1], [
-      topic("NDATA", "line"),
-      null,
-      0,
-    ]],
+    [
+      [topic("DDATA"), 21, 1],
+      [topic("DDATA", "line/vat"), 21, 1],
+      [topic("NDATA", "line"), null, 0],
+    ],
   );
   const pressure = async (rest: string) =>
     (await listed(`devices?by=_sender&topic=${topic("DDATA", rest)}`))[0].pressure;

@@ -3,11 +3,14 @@ const { createInterface } = require("node:readline");
 const { AgvClient, Topic } = require("vda-5050-lib");
 
 const [port, serialNumber] = process.argv.slice(2);
-const client = new AgvClient({ manufacturer: "acme", serialNumber }, {
-  interfaceName: "uagv",
-  vdaVersion: "2.0.0",
-  transport: { brokerUrl: `mqtt://127.0.0.1:${port}`, heartbeat: 600, reconnectPeriod: 100 },
-});
+const client = new AgvClient(
+  { manufacturer: "acme", serialNumber },
+  {
+    interfaceName: "uagv",
+    vdaVersion: "2.0.0",
+    transport: { brokerUrl: `mqtt://127.0.0.1:${port}`, heartbeat: 600, reconnectPeriod: 100 },
+  },
+);
 
 const commands = {
   async start() {
@@ -18,9 +21,11 @@ const commands = {
     client.registerConnectionStateChange(async (state, before) => {
       if (isFirst || state === before) return isFirst = false;
       if (state === "online") {
-        await client.publish(Topic.Connection, { connectionState: "ONLINE" }, {
-          retainMessage: true,
-        });
+        await client.publish(
+          Topic.Connection,
+          { connectionState: "ONLINE" },
+          { retainMessage: true },
+        );
       }
       console.log(state);
     });

@@ -40,11 +40,10 @@ Deno.test("K23 on PostgreSQL, a preview shows the devices and the alerts of its 
     const { rules } = await site.get("alerts/status");
     return rules.every(({ devices }) => devices !== null) && rules[1];
   });
-  assert.deepEqual([some.firing, ...some.listed.map(({ last_reading }) => last_reading !== null)], [
-    0,
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [some.firing, ...some.listed.map(({ last_reading }) => last_reading !== null)],
+    [0, true, false],
+  );
   const { devices, firing } = await until(
     "the count",
     async () => (await site.get("alerts/status")).rules.find(({ devices }) => devices !== null),

@@ -7,12 +7,15 @@ const server = await serverOfFile();
 
 Deno.test("on PostgreSQL, the list of devices has the last rows after a restart", async () => {
   const schema = server.schema();
-  await using site = await AlertSite.start({
-    rules: {
-      wet: { table: "plant", by: "id", value: "leak", above: 0 },
-      hot: { table: "zigbee", by: "id", value: "temp", above: 50 },
+  await using site = await AlertSite.start(
+    {
+      rules: {
+        wet: { table: "plant", by: "id", value: "leak", above: 0 },
+        hot: { table: "zigbee", by: "id", value: "temp", above: 50 },
+      },
     },
-  }, { url: server.url, providerKeys: `schema: ${schema}` });
+    { url: server.url, providerKeys: `schema: ${schema}` },
+  );
   for (let i = 0; i < 6; i++) await site.publish(["zigbee/hub", { id: 7, temp: 20 }]);
   await server.sql(
     "saguin",
@@ -33,11 +36,11 @@ Deno.test("on PostgreSQL, the list of devices has the last rows after a restart"
     rows.map((
       { name, state, values: [{ value, day }] },
     ) => [name, state, value, day.findLast((it) => it !== null)]),
-    [["sink", "firing", 1, 1], ["hub/7", "silent", 20, 20], ["hub/8", "ok", 21, 21], [
-      "oven",
-      "ok",
-      200,
-      200,
-    ]],
+    [
+      ["sink", "firing", 1, 1],
+      ["hub/7", "silent", 20, 20],
+      ["hub/8", "ok", 21, 21],
+      ["oven", "ok", 200, 200],
+    ],
   );
 });

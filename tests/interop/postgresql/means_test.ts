@@ -94,10 +94,13 @@ Deno.test("a migration carries the means, and takes a rollup that lacks their co
   for (const held of [60, null]) {
     const schema = server.schema();
     await sqliteToPostgresql(path, targetOf(server.url, schema), stamp, report);
-    assert.deepEqual([...await server.sql(schema, "SELECT power_avg, power_held FROM hourly")], [[
-      40,
-      held,
-    ]]);
+    assert.deepEqual(
+      [...await server.sql(schema, "SELECT power_avg, power_held FROM hourly")],
+      [[
+        40,
+        held,
+      ]],
+    );
     await opened.restart(targetOf(server.url, schema));
     assert.deepEqual(await heldIn(opened.provider, "b"), [60, false]);
     if (held === null) break;

@@ -20,19 +20,18 @@ Deno.test("K31 K32 a mute and the history outlast a backup and a migration", asy
   const body = JSON.stringify({ rule: "wet", for: "1d" });
   await site.request("../actions/mute-alert", { method: "POST", body });
   await site.publish(["plant/a", { leak: 0 }]);
-  const state =
-    async () => [...(await site.get("alerts")).alerts, ...(await site.get("alerts/history")).rows];
+  const state = async () => [
+    ...(await site.get("alerts")).alerts,
+    ...(await site.get("alerts/history")).rows,
+  ];
   const before = await state();
   assert.deepEqual(before.map(({ holds, ended }) => ended ?? holds), [false, "resolved"]);
   const [copy, schema] = [`${site.broker.directory}/copy.db`, server.schema()];
   for (
-    const args of [["--backup", site.broker.database, copy], [
-      "--sqlite-to-postgresql",
-      copy,
-      server.url,
-      "--schema",
-      schema,
-    ]]
+    const args of [
+      ["--backup", site.broker.database, copy],
+      ["--sqlite-to-postgresql", copy, server.url, "--schema", schema],
+    ]
   ) {
     const { code, stderr } = await runToEnd(args);
     assert.equal(code, 0, stderr);

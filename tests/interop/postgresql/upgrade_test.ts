@@ -18,11 +18,10 @@ for (const { commit, schema, folder } of RELEASES.slice(1)) {
     await server.sql("saguin", "UPDATE saguin_lease SET lease_ms = 1000");
     // A check and a migration read the old schema as it is.
     for (
-      const args of [["--check-storage", server.url], [
-        "--postgresql-to-sqlite",
-        server.url,
-        `${server.folder}/moved.db`,
-      ]]
+      const args of [
+        ["--check-storage", server.url],
+        ["--postgresql-to-sqlite", server.url, `${server.folder}/moved.db`],
+      ]
     ) {
       const { code, stdout, stderr } = await runToEnd(args);
       assert.equal(code, 0, stdout + stderr);

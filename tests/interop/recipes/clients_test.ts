@@ -78,14 +78,18 @@ Deno.test("D19.19 Node-RED stays online after it and the broker are killed toget
   );
   const topic = "node-red/status";
   // Without a client id, Node-RED draws one at each start.
-  const flow = JSON.stringify([{ id: "flow", type: "tab" }, {
-    id: "saguin",
-    type: "mqtt-broker",
-    broker: "127.0.0.1",
-    port: broker.port,
-    ...{ birthTopic: topic, birthPayload: "online", birthQos: "1", birthRetain: "true" },
-    ...{ willTopic: topic, willPayload: "offline", willQos: "1", willRetain: "true" },
-  }, { id: "out", z: "flow", type: "mqtt out", broker: "saguin", x: 1, y: 1, wires: [] }]);
+  const flow = JSON.stringify([
+    { id: "flow", type: "tab" },
+    {
+      id: "saguin",
+      type: "mqtt-broker",
+      broker: "127.0.0.1",
+      port: broker.port,
+      ...{ birthTopic: topic, birthPayload: "online", birthQos: "1", birthRetain: "true" },
+      ...{ willTopic: topic, willPayload: "offline", willQos: "1", willRetain: "true" },
+    },
+    { id: "out", z: "flow", type: "mqtt out", broker: "saguin", x: 1, y: 1, wires: [] },
+  ]);
   const watch = async (filter: string) => {
     const screen = await WireClient.connected(broker.port, { clientId: "screen", keepAlive: 0 });
     await subscribed(screen, filter);

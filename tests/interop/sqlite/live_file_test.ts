@@ -112,12 +112,12 @@ Deno.test("S182 the log stays within its bound under load while consumers read",
       // 300 MiB through a log that is bounded at 112, and what comes between two looks on top.
       while (written < 300 * 1024 * 1024) {
         const outcomes = await Promise.all(
-          Array.from({ length: 64 }, () =>
-            publish(provider, appendRow(store, message("t", payload)))),
+          Array.from(
+            { length: 64 },
+            () => publish(provider, appendRow(store, message("t", payload))),
+          ),
         );
-        assert.ok(outcomes.every((failure) =>
-          failure === undefined
-        ));
+        assert.ok(outcomes.every((failure) => failure === undefined));
         written += 64 * payload.length;
         peak = Math.max(peak, Deno.statSync(file + "-wal").size);
       }

@@ -147,11 +147,15 @@ class Script {
       const options = {
         qos: random.below(3),
         retain: random.chance(0.3),
-        properties: random.pick([{}, {}, {
-          contentType: "text/plain",
-          messageExpiry: 86_400,
-          userProperties: [["unit", "C"] as const],
-        }]),
+        properties: random.pick([
+          {},
+          {},
+          {
+            contentType: "text/plain",
+            messageExpiry: 86_400,
+            userProperties: [["unit", "C"] as const],
+          },
+        ]),
       };
       const publish = options.qos === 2 ? publishedTwice : published;
       await publish(this.#writer, `${family}/${name}`, payload, options);

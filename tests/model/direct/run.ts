@@ -25,11 +25,14 @@ const TURNS_TO_AN_ANSWER = 12;
 
 const configurations = new Map([undefined, 20, KEY_MS, 150].map((ms) => [
   ms,
-  loadOptions({
-    limits: "max_session_expiry: 1h\nwrite_timeout: 1h",
-    channels: "log: {type: append}",
-    broker: `session: {store_after: ${ms === undefined ? "none" : `${ms}ms`}}`,
-  }, { directory: "/", port: 1, database: "/model.db" }),
+  loadOptions(
+    {
+      limits: "max_session_expiry: 1h\nwrite_timeout: 1h",
+      channels: "log: {type: append}",
+      broker: `session: {store_after: ${ms === undefined ? "none" : `${ms}ms`}}`,
+    },
+    { directory: "/", port: 1, database: "/model.db" },
+  ),
 ]));
 
 function aclOf(clients: readonly Client[]) {

@@ -140,10 +140,15 @@ const race = fc.tuple(
       maxLength: 4,
     },
   ),
-  of<Step[]>([], [], [{ do: "ack", pick: "all" }], [{ do: "restart" }, RETURN, {
-    do: "ack",
-    pick: "all",
-  }]),
+  of<Step[]>(
+    [],
+    [],
+    [{ do: "ack", pick: "all" }],
+    [{ do: "restart" }, RETURN, {
+      do: "ack",
+      pick: "all",
+    }],
+  ),
   fc.nat(2),
   of(0, 1),
 ).map(([who, stored, between, turns, by]): Step[] => {

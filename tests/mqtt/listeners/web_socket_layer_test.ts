@@ -12,12 +12,15 @@ function layered(request: Uint8Array) {
   pipe.receive(request);
   let closings = 0;
   const layer = webSocketLayer(() => ({ sameOrigin: true, allowedOrigins: [] }));
-  const carried = layer({ link: pipe, address: "peer", certified: true, proved: "name" }, {
-    log: new RecordingLog(),
-    timers: new ManualTime(),
-    listener: "ws",
-    closing: () => closings++,
-  });
+  const carried = layer(
+    { link: pipe, address: "peer", certified: true, proved: "name" },
+    {
+      log: new RecordingLog(),
+      timers: new ManualTime(),
+      listener: "ws",
+      closing: () => closings++,
+    },
+  );
   return { pipe, carried, release, closings: () => closings };
 }
 

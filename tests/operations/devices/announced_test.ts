@@ -140,10 +140,11 @@ devices:
 
   await rule("gives a bridge's prefix to the topics of its announcements", async () => {
     const [topic, payload] = sensor("far", "t", "°C");
-    await server.publish(retained(`sites/x/${topic}`, payload), ["sites/x/lab/far", { t: 1 }], [
-      "lab/far",
-      { t: 2 },
-    ]);
+    await server.publish(
+      retained(`sites/x/${topic}`, payload),
+      ["sites/x/lab/far", { t: 1 }],
+      ["lab/far", { t: 2 }],
+    );
     assert.deepEqual([await line("FAR"), await line("far")], ["ok t=1°C", "ok t=2"]);
   });
 
@@ -320,9 +321,10 @@ Deno.test("no announcement makes a reader throw", () => {
   fc.assert(
     fc.property(object, object, (one, other) => {
       const [first, second] = JSON.parse(JSON.stringify([{ ...usual, ...one }, other]));
-      const exposes = [{ type: "binary", property: "p", access: 1, ...second }, {
-        features: [second],
-      }];
+      const exposes = [
+        { type: "binary", property: "p", access: 1, ...second },
+        { features: [second] },
+      ];
       const list = new TextEncoder().encode(
         JSON.stringify([{ ...first, definition: { exposes } }]),
       );

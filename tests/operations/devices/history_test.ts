@@ -105,10 +105,10 @@ Deno.test("the history of a house", async (test) => {
     assert.deepEqual(namesIn([dead]), ["Kettle", "sauna", "t2"]);
     const zigbee = dead.unwatched.filter(({ reason }) => /availability\.enabled/.test(reason));
     assert.deepEqual(namesIn(zigbee), ["bath", "door", "sink"]);
-    assert.deepEqual([namesIn([battery]), namesIn(battery.unwatched)], [["RADIO", "bath", "sink"], [
-      "SOLAR",
-      "door",
-    ]]);
+    assert.deepEqual(
+      [namesIn([battery]), namesIn(battery.unwatched)],
+      [["RADIO", "bath", "sink"], ["SOLAR", "door"]],
+    );
     assert.equal((await site.unsaved()).length, 12);
   });
 
@@ -441,9 +441,12 @@ Deno.test("devices as they really come", async (test) => {
   await rule("a name that is used again belongs to its new device", async () => {
     await server.publish(zigbeeList({ garage: exposes, ...others, new: exposes }));
     server.time.passAtOnce(MINUTE);
-    await server.publish(["zigbee2mqtt/garage", { temperature: 8 }], ["zigbee2mqtt/new", {
-      temperature: -19,
-    }]);
+    await server.publish(
+      ["zigbee2mqtt/garage", { temperature: 8 }],
+      ["zigbee2mqtt/new", {
+        temperature: -19,
+      }],
+    );
     await site.keep();
     const lines = await linesByName(server);
     assert.deepEqual([lines.garage, lines.new], ["ok Temperature=8°C", "ok Temperature=-19°C"]);

@@ -76,9 +76,10 @@ devices:
     assert.deepEqual(await names("only=hidden"), ["test"]);
     assert.deepEqual(await names("id=test"), ["test"]);
     const { total, counts } = await loaded(server, "limit=1000");
-    assert.deepEqual({ total, ...counts }, {
-      ...{ total: 7, reporting: 5, firing: 0, dead: 1, hazard: 1, low_battery: 1, hidden: 1 },
-    });
+    assert.deepEqual(
+      { total, ...counts },
+      { ...{ total: 7, reporting: 5, firing: 0, dead: 1, hazard: 1, low_battery: 1, hidden: 1 } },
+    );
     for (const query of ["limit=1001", "only=toString"]) {
       assert.equal((await server.request(`devices?${query}`)).status, 400);
     }
@@ -327,18 +328,20 @@ for (const isSaved of [false, true]) {
     const death = (bdSeq: number) => fields({ 2: fields({ 1: "bdSeq", 4: 8, 11: bdSeq }) });
     const born = () => sparkplug(server.now, { name: "Temp", alias: 1, int: 20 });
     await send(["NBIRTH/east", birth(0)], ["NBIRTH/west", birth(0)], ["NBIRTH/west", birth(1)]);
-    await send(["DBIRTH/east/oven", born()], ["DBIRTH/west/kiln", born()], [
-      "DBIRTH/west/saw",
-      born(),
-    ]);
-    await send(["DDATA/west/kiln", sparkplug(server.now, { alias: 1, int: 21 })], [
-      "NCMD/north",
-      born(),
-    ]);
-    await send(["NDEATH/east", death(0)], ["NDEATH/west", death(0)], [
-      "DDEATH/west/saw",
-      sparkplug(server.now + SECOND),
-    ]);
+    await send(
+      ["DBIRTH/east/oven", born()],
+      ["DBIRTH/west/kiln", born()],
+      ["DBIRTH/west/saw", born()],
+    );
+    await send(
+      ["DDATA/west/kiln", sparkplug(server.now, { alias: 1, int: 21 })],
+      ["NCMD/north", born()],
+    );
+    await send(
+      ["NDEATH/east", death(0)],
+      ["NDEATH/west", death(0)],
+      ["DDEATH/west/saw", sparkplug(server.now + SECOND)],
+    );
     server.time.passAtOnce(48 * HOUR);
     assert.deepEqual(await lines(server), [
       "east offline",

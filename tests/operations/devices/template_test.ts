@@ -225,7 +225,7 @@ Deno.test("one long template takes about as long as short ones of the same total
       start + part.repeat((length - start.length - end.length) / part.length) + end;
     const isLinear = (length: number) =>
       leastTime(ofLength(length), 1) <
-        mostRatio * leastTime(ofLength(LONGEST_TEMPLATE / parts), parts);
+      mostRatio * leastTime(ofLength(LONGEST_TEMPLATE / parts), parts);
     for (const length of [LONGEST_TEMPLATE, 100 * LONGEST_TEMPLATE]) {
       assert([1, 2, 3].some(() => isLinear(length)), `${start}${part}… of ${length} characters`);
     }

@@ -74,10 +74,13 @@ Deno.test("a list's first 32 plain values can be saved, and crowd out no named f
   const { numbers } = await server.page.get("messages/last", { topic: "meter/a" });
   assert.equal(new Map(numbers).get("total"), 7);
   const first = pathsOf(await server.page.save("meter/a"));
-  assert.deepEqual([first.length, first.filter((it) => !it.includes("["))], [32, [
-    "serial",
-    "total",
-  ]]);
+  assert.deepEqual(
+    [first.length, first.filter((it) => !it.includes("["))],
+    [32, [
+      "serial",
+      "total",
+    ]],
+  );
 
   await server.publish(["meter/a", { ...lists, power: 1, volts: 2 }]);
   const grown = pathsOf(await server.page.saveField("meter/a", "j[31]"));

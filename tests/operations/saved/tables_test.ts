@@ -50,21 +50,21 @@ Deno.test("a saved table grows", async (context) => {
     await family("wide", fields("a", 31), fields("b", 40));
     for (const [field, count] of [["b39", 32], ["b9", 33]]) {
       const { table, columns, rollups } = await page.saveField("wide/b", field);
-      assert.deepEqual([table, Object.keys(columns).length, rollups[0].values.at(-1)], [
-        "wide",
-        count,
-        field,
-      ]);
+      assert.deepEqual(
+        [table, Object.keys(columns).length, rollups[0].values.at(-1)],
+        ["wide", count, field],
+      );
     }
   });
 
   await step(
     "it gets no TIMESTAMP and no other type, and its first number brings a rollup",
     async () => {
-      const route = await family("door", { state: "shut", side: "left" }, {
-        time: site.now,
-        angle: 5,
-      });
+      const route = await family(
+        "door",
+        { state: "shut", side: "left" },
+        { time: site.now, angle: 5 },
+      );
       const { columns, rollups } = await page.saveField("door/b", "angle");
       assert.deepEqual(columns, { ...route.columns, angle: "REAL" });
       assert.deepEqual(site.sql("SELECT name FROM saguin_rollups WHERE name LIKE 'door%'"), [
@@ -158,10 +158,10 @@ Deno.test("a removed table", async (context) => {
     await assert.rejects(drop(), /404/);
     await site.restart();
     for (
-      const [more, reason] of [["ingest: {routes: [a:ROOMS]}", /409.*has a route/], [
-        "ingest: [",
-        /409.*invalid/,
-      ]]
+      const [more, reason] of [
+        ["ingest: {routes: [a:ROOMS]}", /409.*has a route/],
+        ["ingest: [", /409.*invalid/],
+      ]
     ) {
       site.configure({ more });
       await assert.rejects(drop(), reason);
@@ -187,10 +187,10 @@ Deno.test("a removed table", async (context) => {
       UNION SELECT name FROM saguin_rollups UNION SELECT topic FROM latest_values WHERE topic LIKE '%rooms%'`),
         [],
       );
-      assert.deepEqual([site.sql("SELECT count(*) FROM spare"), site.payloads("log").length], [
-        [1],
-        2,
-      ]);
+      assert.deepEqual(
+        [site.sql("SELECT count(*) FROM spare"), site.payloads("log").length],
+        [[1], 2],
+      );
     },
   );
 });

@@ -49,11 +49,10 @@ Deno.test("01 7 the container image starts as uid 10001 and writes to its volume
   }
 
   const volume = one("VOLUME");
-  assert.deepEqual([one("USER"), volume, one("EXPOSE")], [
-    "10001:10001",
-    "/var/lib/saguin",
-    "1883 9883",
-  ]);
+  assert.deepEqual(
+    [one("USER"), volume, one("EXPOSE")],
+    ["10001:10001", "/var/lib/saguin", "1883 9883"],
+  );
   // A container has its ports for itself; here others may have them.
   const [port, page] = [freePort(), freePort()];
   const ports = { SAGUIN_MQTT_PORT: `${port}`, SAGUIN_HTTP_PORT: `${page}` };

@@ -172,10 +172,16 @@ Deno.test("what a start would warn of is a note", async () => {
     Deno.writeFileSync(`${path}/a.snapshot`, old);
     Deno.writeFileSync(`${path}/saguin.manifest`, manifest);
   });
-  assert.deepEqual([findings, notes], [[], [
-    "b.tmp was never finished; the next start removes it",
-    "b.snapshot is missing: what it kept is lost",
-  ]]);
+  assert.deepEqual(
+    [findings, notes],
+    [
+      [],
+      [
+        "b.tmp was never finished; the next start removes it",
+        "b.snapshot is missing: what it kept is lost",
+      ],
+    ],
+  );
   const broken = await said({ channels }, (path) => {
     Deno.writeTextFileSync(`${path}/saguin.manifest`, "x".repeat(60));
   });

@@ -160,7 +160,7 @@ export function boundsScript(subject: Subject): void {
     await provider.sessions().change({ clientId: "c1", put, drop: [] }, "connected");
     while (
       await submit(provider, [appended(provider.append("events"), message("t", KILOBYTE))]) !==
-        "full"
+      "full"
     );
     const answer = await log.readFrom(log.floor(), 100, 1_000_000);
     assert.ok(!answer.belowFloor);

@@ -56,10 +56,11 @@ export function queueScript(subject: Subject): void {
       await queue.release(first, { spend: false, at: AT, gapFrom: -Infinity });
     }
     const worst = await queue.worst(3);
-    assert.deepEqual(worst.map(({ offset, attempts }) => [offset, attempts]), [[2, 2], [1, 0], [
-      3,
-      0,
-    ]]);
+    assert.deepEqual(worst.map(({ offset, attempts }) => [offset, attempts]), [
+      [2, 2],
+      [1, 0],
+      [3, 0],
+    ]);
     assert.deepEqual(worst[0], {
       offset: 2,
       topic: "t",

@@ -133,10 +133,10 @@ Deno.test("newMessage and the packing between threads keep every field", () => {
 
 Deno.test("a snapshot's record keeps every field", () => {
   for (
-    const [way, empty] of [["a plain", newMessage({})], [
-      "a full",
-      newMessage({ headers: [["a", "b"]] }),
-    ]]
+    const [way, empty] of [
+      ["a plain", newMessage({})],
+      ["a full", newMessage({ headers: [["a", "b"]] })],
+    ]
   ) {
     for (const field of RECORD_FIELDS) {
       assert.notDeepEqual(

@@ -306,8 +306,8 @@ Deno.test("a channel of a database that contradicts itself is reported, and the 
       INSERT INTO channels VALUES ('past', 'append', 3, 1, 0), ('below', 'append', 9, 5, 0),
         ('floor', 'append', 3, 4, 0), ('kind', 'heap', 2, 1, 0), ('table', 'latest', 2, 1, 0),
         ('json', 'append', 3, 1, 0), ('reader', 'append', 3, 1, 0), ('huge', 'append', ${
-      2n ** 60n
-    }, 1, 0), ('spent', 'queue', 2, 1, 0),
+          2n ** 60n
+        }, 1, 0), ('spent', 'queue', 2, 1, 0),
         ('${".".repeat(100)}', 'append', 2, 1, 0);
       INSERT INTO records (channel, offset, topic, message_id, timestamp, headers, payload, retain,
         bridge, client, qos, group_copy) VALUES

@@ -302,8 +302,11 @@ Deno.test("a rollup that has lost its state is set aside with its figures", asyn
   assert.deepEqual(file.after("SELECT v_sum FROM hours_salvaged"), ["15"]);
 });
 
-const note = (channel: string, topic: string, payload: string) =>
-  `REPLACE INTO channels VALUES ('${channel}', 'latest', 2, 1, 0);
+const note = (
+  channel: string,
+  topic: string,
+  payload: string,
+) => `REPLACE INTO channels VALUES ('${channel}', 'latest', 2, 1, 0);
   INSERT INTO latest_values (channel, topic, offset, message_id, timestamp, payload, retain, qos)
     VALUES ('${channel}', '${topic}', 1, 'id', 1, CAST('${payload}' AS BLOB), 1, 1)`;
 
@@ -334,10 +337,11 @@ Deno.test("D18.55 a salvage that loses records leaves a note, if a bridge has se
   const told =
     "SELECT CAST(payload AS TEXT) ->> 'lostRecords' FROM latest_values WHERE topic = 'salvage'";
   for (
-    const [sql, expected] of [[`${progress}; ${without("= 7")}`, ["1"]], [progress, []], [
-      without("= 7"),
-      [],
-    ]]
+    const [sql, expected] of [
+      [`${progress}; ${without("= 7")}`, ["1"]],
+      [progress, []],
+      [without("= 7"), []],
+    ]
   ) {
     using file = copy(sql);
     await file.report();

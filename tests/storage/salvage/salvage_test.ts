@@ -56,11 +56,10 @@ Deno.test("--salvage names the lost offsets, and refuses a file that exists, is 
   const before = oldFiles(site);
   const { code, stdout } = await runToEnd(["--salvage", damaged, database]);
   assert.match(stdout, /^channel log: lost 9 records, offsets \d+-\d+\n.*: salvaged and checked/);
-  assert.deepEqual([code, Deno.statSync(database).mode! & 0o777, oldFiles(site)], [
-    0,
-    0o600,
-    before,
-  ]);
+  assert.deepEqual(
+    [code, Deno.statSync(database).mode! & 0o777, oldFiles(site)],
+    [0, 0o600, before],
+  );
   await refuses(damaged, database, /broker.db exists/);
   zero(site, [1]);
   await refuses(damaged, `${database}2`, /nothing was salvaged: nothing can be read/);

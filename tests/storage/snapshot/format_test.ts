@@ -244,14 +244,17 @@ Deno.test("a channels file has its fields in this order and of these widths", ()
     0,
     ...text("o"),
   ];
-  assert.deepEqual([...out.written()], [
-    ...u32(1),
-    ...text("e"),
-    0,
-    ...u64(8),
-    ...u64(1),
-    ...[...u32(1), ...u64(1), ...message],
-    ...[...u32(1), ...text("r"), ...u64(3), ...u32(4), ...u64(5), ...u32(2), ...u64(1), ...u64(2)],
-    ...[...u32(1), ...text("h"), 2, 1, ...u64(6), ...message],
-  ]);
+  assert.deepEqual(
+    [...out.written()],
+    [...u32(1), ...text("e"), 0, ...u64(8), ...u64(1), ...[...u32(1), ...u64(1), ...message], ...[
+      ...u32(1),
+      ...text("r"),
+      ...u64(3),
+      ...u32(4),
+      ...u64(5),
+      ...u32(2),
+      ...u64(1),
+      ...u64(2),
+    ], ...[...u32(1), ...text("h"), 2, 1, ...u64(6), ...message]],
+  );
 });

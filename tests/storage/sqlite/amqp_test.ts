@@ -270,10 +270,10 @@ Deno.test("a settlement removes, counts and copies as a whole or not at all", as
   );
   assert.deepEqual(await seqs(store), [[1, 1, 1], [1, 2, 1]]);
   await store.settle({ ...settled, copies: [deadLetter] }, true);
-  assert.deepEqual([...await store.index({ queue: 0, seq: 0 }, 10)], [
-    ...[1, 2, 1, 255, timed.ttlMs, 1_800_000_000_123, 3],
-    ...[2, 3, 1, 0, 0, 5, 0],
-  ]);
+  assert.deepEqual(
+    [...await store.index({ queue: 0, seq: 0 }, 10)],
+    [...[1, 2, 1, 255, timed.ttlMs, 1_800_000_000_123, 3], ...[2, 3, 1, 0, 0, 5, 0]],
+  );
 });
 
 Deno.test("a binding between exchanges takes its last user, and goes with either end", async () => {
@@ -302,9 +302,14 @@ Deno.test("runs of messages are stored and removed one for one, wherever somethi
   await declare(store, 2, "two");
   const random = seeded("runs of messages");
   const GONE = 3;
-  const odd = [{ queue: 2 }, { queue: GONE }, { exchange: "other" }, { routingKey: "c" }, {
-    priority: 3,
-  }, { content: bytes("x".repeat(5_000)) }];
+  const odd = [
+    { queue: 2 },
+    { queue: GONE },
+    { exchange: "other" },
+    { routingKey: "c" },
+    { priority: 3 },
+    { content: bytes("x".repeat(5_000)) },
+  ];
   const copies = Array.from({ length: 900 }, (_, i) => ({
     ...copy(i < 40 ? GONE : 1, i + 1, `m${i}`),
     ...random.chance(0.04) && random.pick(odd),

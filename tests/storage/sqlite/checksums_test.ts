@@ -40,12 +40,15 @@ const failed = (database: DatabaseSync) => Array.from(failedMessages(database), 
 
 Deno.test("S345 the checksums of stored files never change", () => {
   const [short, long] = [Buffer.from("21.5"), Buffer.alloc(512, 7)];
-  assert.deepEqual([
-    messageChecksum("log", 2 ** 33 + 1, "a/ü", "ID", "[]", null, short, null),
-    messageChecksum("log", 1, "a", "id", null, "{}", long, "client"),
-    amqpChecksum(1, "amq.topic", "a.b", short, long, null),
-    bodyChecksum(1, long),
-  ], [41014532344693, 88254707884069, 1563586560, -569610275]);
+  assert.deepEqual(
+    [
+      messageChecksum("log", 2 ** 33 + 1, "a/ü", "ID", "[]", null, short, null),
+      messageChecksum("log", 1, "a", "id", null, "{}", long, "client"),
+      amqpChecksum(1, "amq.topic", "a.b", short, long, null),
+      bodyChecksum(1, long),
+    ],
+    [41014532344693, 88254707884069, 1563586560, -569610275],
+  );
 });
 
 Deno.test("S343 a sound message passes, whatever its texts hold", async () => {

@@ -51,9 +51,10 @@ async function readAll(store: AppendStore, filters?: string[], from = store.floo
   const offsets: number[] = [];
   try {
     while (from < store.next()) {
-      const page = await (filters
-        ? store.readMatching(from, filters, max, 1e6)
-        : store.readFrom(from, max, 1e6));
+      const page =
+        await (filters
+          ? store.readMatching(from, filters, max, 1e6)
+          : store.readFrom(from, max, 1e6));
       for (const { offset } of page.records ?? []) {
         offsets.push(offset);
       }

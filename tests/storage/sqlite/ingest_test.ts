@@ -337,13 +337,18 @@ Deno.test("a migration leaves rows of ingest tables behind and says so", async (
   await house.close();
   const notes: string[] = [];
   const into = `${house.filePath}.snapshots`;
-  await sqliteToSnapshots(house.filePath, into, { revision: "r", now: 1n }, {
-    moved: () => {},
-    movedSessions: () => {},
-    note: (says: string) => void notes.push(says),
-    failed: (says: string) => assert.fail(says),
-    progress: () => {},
-  });
+  await sqliteToSnapshots(
+    house.filePath,
+    into,
+    { revision: "r", now: 1n },
+    {
+      moved: () => {},
+      movedSessions: () => {},
+      note: (says: string) => void notes.push(says),
+      failed: (says: string) => assert.fail(says),
+      progress: () => {},
+    },
+  );
   assert.deepEqual(notes.filter((note) => note.includes("readings")), [
     `${house.filePath}: 3 rows of readings stay behind`,
   ]);

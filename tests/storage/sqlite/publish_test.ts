@@ -189,10 +189,10 @@ Deno.test("depth and bytes of a queue are summed at open", () =>
       assert.equal(bytes, 2 * (1 + 3 + 36 + 1 + 2));
     });
     await withProvider(file, SPECS, ({ provider }) => {
-      assert.deepEqual([provider.queue("jobs").depth(), provider.queue("jobs").bytes()], [
-        2,
-        bytes,
-      ]);
+      assert.deepEqual(
+        [provider.queue("jobs").depth(), provider.queue("jobs").bytes()],
+        [2, bytes],
+      );
       return Promise.resolve();
     });
   }));

@@ -262,8 +262,13 @@ Deno.test("what others hold is read once for a session that is replaced, whateve
         return least;
       };
       const alone = await replaced(500);
-      await Promise.all(Array.from({ length: 100 }, (_, i) =>
-        sessions.begin(session(`other ${i}`, holding(100, "$share/theirs/")), 1, "answering")));
+      await Promise.all(
+        Array.from(
+          { length: 100 },
+          (_, i) =>
+            sessions.begin(session(`other ${i}`, holding(100, "$share/theirs/")), 1, "answering"),
+        ),
+      );
       const one = await replaced(1);
       const many = await replaced(500);
       assert.ok(many < 30 * (alone + one), `500 groups take ${many} ms, and ${alone} ms alone`);

@@ -82,13 +82,16 @@ Deno.test("a search by time looks at every record, past one read's share", () =>
 Deno.test("a scan goes on over any number of values that do not match", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
-      const others = Array.from({ length: 9000 }, (_, i) =>
-        `plant/a${String(i).padStart(5, "0")}/other`);
+      const others = Array.from(
+        { length: 9000 },
+        (_, i) => `plant/a${String(i).padStart(5, "0")}/other`,
+      );
       await setAll(provider, [...others, "plant/a00000/temp", "plant/b/temp", "plant", "planta/x"]);
       const store = provider.latest("state");
-      assert.deepEqual(await pages(store, "plant/+/temp", 10), [["plant/a00000/temp"], [
-        "plant/b/temp",
-      ]]);
+      assert.deepEqual(await pages(store, "plant/+/temp", 10), [
+        ["plant/a00000/temp"],
+        ["plant/b/temp"],
+      ]);
       assert.deepEqual(await pages(store, "plant/b/#", 10), [["plant/b/temp"]]);
       assert.deepEqual(await pages(store, "plant", 10), [["plant"]]);
       assert.equal((await pages(store, "plant/#", 5000)).flat().length, 9003);

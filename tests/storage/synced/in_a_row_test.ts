@@ -104,10 +104,10 @@ Deno.test("X38 a batch whose flush fails leaves none of its refused subscription
 });
 
 for (
-  const [fault, bytes] of [["malformed", packet(0x82, [0, 9])], [
-    "forbidden",
-    subscribe("a/#/b", 2, 1, 4),
-  ]]
+  const [fault, bytes] of [
+    ["malformed", packet(0x82, [0, 9])],
+    ["forbidden", subscribe("a/#/b", 2, 1, 4)],
+  ]
 ) {
   Deno.test(`X40 a ${fault} SUBSCRIBE ends its connection after the answers to the earlier ones`, async () => {
     await using site = await CardSite.start(SYNCED);

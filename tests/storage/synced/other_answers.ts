@@ -96,9 +96,11 @@ const EXCHANGE_BIND = amqp.exchangeBind(1, "plant", "amq.fanout");
 
 export const AMQP_ANSWERS: Answer[] = [
   method("queue.declare-ok", [DECLARE(false)], ["+queue new"]),
-  method("qos-ok after a declaration with no-wait", [DECLARE(true), amqp.qos(1, 1)], [
-    "+queue new",
-  ]),
+  method(
+    "qos-ok after a declaration with no-wait",
+    [DECLARE(true), amqp.qos(1, 1)],
+    ["+queue new"],
+  ),
   {
     name: "AMQP's queue.declare-ok for a queue that another client has just declared",
     async prepare(site) {
@@ -113,12 +115,12 @@ export const AMQP_ANSWERS: Answer[] = [
       };
     },
   },
-  method("exchange.declare-ok", [amqp.exchangeDeclare(1, "new", "direct", { durable: true })], [
-    "+exchange new",
-  ]),
-  method("bind-ok", [amqp.queueBind(1, "work", "amq.direct", "a")], [
-    "+binding from amq.direct",
-  ]),
+  method(
+    "exchange.declare-ok",
+    [amqp.exchangeDeclare(1, "new", "direct", { durable: true })],
+    ["+exchange new"],
+  ),
+  method("bind-ok", [amqp.queueBind(1, "work", "amq.direct", "a")], ["+binding from amq.direct"]),
   method("exchange.bind-ok", [EXCHANGE_BIND], ["+binding from amq.fanout"]),
   method("unbind-ok", [amqp.queueUnbind(1, "work", "plant", "")], ["-binding from plant"]),
   method(
@@ -127,15 +129,16 @@ export const AMQP_ANSWERS: Answer[] = [
     [],
     (client) => client.call(EXCHANGE_BIND, "exchange.bind-ok"),
   ),
-  method("exchange.delete-ok", [amqp.exchangeDelete(1, "plant")], [
-    "-exchange plant",
-    "-binding from plant",
-  ]),
-  method("queue.delete-ok", [amqp.queueDelete(1, "work")], [
-    "-queue work",
-    "-binding from plant",
-    "-message first",
-  ]),
+  method(
+    "exchange.delete-ok",
+    [amqp.exchangeDelete(1, "plant")],
+    ["-exchange plant", "-binding from plant"],
+  ),
+  method(
+    "queue.delete-ok",
+    [amqp.queueDelete(1, "work")],
+    ["-queue work", "-binding from plant", "-message first"],
+  ),
   method(
     "queue.delete-ok for a queue that has just deleted itself",
     [amqp.cancel(1, "last", true), amqp.queueDelete(1, "new")],
@@ -160,9 +163,12 @@ export const AMQP_ANSWERS: Answer[] = [
       (client) => client.call(TX_SELECT, "tx.select-ok").then(() => take(client)),
     )
   ),
-  method("qos-ok after a reject", [amqp.reject(1, 1, false), amqp.qos(1, 1)], [
-    "-message first",
-  ], take),
+  method(
+    "qos-ok after a reject",
+    [amqp.reject(1, 1, false), amqp.qos(1, 1)],
+    ["-message first"],
+    take,
+  ),
   method("get-empty after an ack", [ACK, amqp.get(1, "work")], ["-message first"], take),
   method("channel.close-ok after an ack", [ACK, amqp.channelClose(1)], ["-message first"], take),
   method("close-ok after an ack", [ACK, amqp.close()], ["-message first"], take),

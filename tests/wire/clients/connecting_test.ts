@@ -43,10 +43,10 @@ Deno.test("a CONNECT below min_protocol_version gets return code 1", async () =>
     97,
   );
   for (
-    const [mqtt, admitted] of [["min_protocol_version: 5", false], [
-      "min_protocol_version: 3.1.1",
-      true,
-    ]] as const
+    const [mqtt, admitted] of [
+      ["min_protocol_version: 5", false],
+      ["min_protocol_version: 3.1.1", true],
+    ] as const
   ) {
     await using guarded = await Guarded.start({ mqtt });
     using four = await WireClient.open(guarded.broker.port, 4);

@@ -141,10 +141,10 @@ overBoth("D19.19 another Will, another topic or a refused publish drops nothing"
 });
 
 Deno.test("D19.19 another user's connection drops no Will", async () => {
-  await using guarded = await Guarded.start({ users: ["ann", "bob"] }, {
-    ...config,
-    provider: "sqlite",
-  });
+  await using guarded = await Guarded.start(
+    { users: ["ann", "bob"] },
+    { ...config, provider: "sqlite" },
+  );
   using _ann = await guarded.client("ann", { will: WILL });
   await guarded.broker.kill();
   await guarded.broker.startAgain();

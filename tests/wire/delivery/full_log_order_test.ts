@@ -47,20 +47,24 @@ function endsOn(last: number, ...steps: Step[]) {
   };
 }
 
-rules("values and a full log", { channels: "values:\n  type: latest" }, {
-  "a later value with room for its copy stays": endsOn(2, OWED, OWED, "full"),
-  "a later value without a copy stays": endsOn(2, OWED, UNOWED, "full"),
-  "two that found no room keep their order": endsOn(2, OWED, OWED, "full", "full"),
-  "a value is stored if the later one is not": endsOn(1, OWED, UNOWED, "full", "full"),
-  "one that comes meanwhile stays": endsOn(3, OWED, OWED, "full", OWED, "full", "stored"),
-  "a value does not wait for ever behind others that are refused": endsOn(
-    4,
-    REFUSED,
-    UNOWED,
-    "full",
-    REFUSED,
-    OWED,
-    "full",
-    "full",
-  ),
-});
+rules(
+  "values and a full log",
+  { channels: "values:\n  type: latest" },
+  {
+    "a later value with room for its copy stays": endsOn(2, OWED, OWED, "full"),
+    "a later value without a copy stays": endsOn(2, OWED, UNOWED, "full"),
+    "two that found no room keep their order": endsOn(2, OWED, OWED, "full", "full"),
+    "a value is stored if the later one is not": endsOn(1, OWED, UNOWED, "full", "full"),
+    "one that comes meanwhile stays": endsOn(3, OWED, OWED, "full", OWED, "full", "stored"),
+    "a value does not wait for ever behind others that are refused": endsOn(
+      4,
+      REFUSED,
+      UNOWED,
+      "full",
+      REFUSED,
+      OWED,
+      "full",
+      "full",
+    ),
+  },
+);

@@ -23,11 +23,10 @@ const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
 const GROUP = "$share/g/log/x";
 const DURABLE = { qos: 2, expiry: 600 };
 const CLEAN = { qos: 2 };
-const SESSIONS = [["durable", DURABLE, "sessions.change"], [
-  "clean",
-  CLEAN,
-  "log.savePosition",
-]] as const;
+const SESSIONS = [
+  ["durable", DURABLE, "sessions.change"],
+  ["clean", CLEAN, "log.savePosition"],
+] as const;
 
 async function write(house: House, ...payloads: string[]): Promise<void> {
   using writer = await house.client({ clientId: "" });

@@ -46,44 +46,48 @@ async function waitsBehindAFullWindow(house: House, sender: Sender): Promise<voi
   await receives(reader, payloads);
 }
 
-rules("a kept payload is not overwritten by the next read", { channels: CHANNELS }, {
-  ...Object.fromEntries(
-    Object.entries(SENDERS).map(([name, sender]) => [
-      `when it waits in ${name}`,
-      (house: House) => waitsBehindAFullWindow(house, sender),
-    ]),
-  ),
+rules(
+  "a kept payload is not overwritten by the next read",
+  { channels: CHANNELS },
+  {
+    ...Object.fromEntries(
+      Object.entries(SENDERS).map(([name, sender]) => [
+        `when it waits in ${name}`,
+        (house: House) => waitsBehindAFullWindow(house, sender),
+      ]),
+    ),
 
-  async "when one session gets it at once at QoS 0, and the next queues it"(house) {
-    using quick = await house.client({ clientId: "quick" });
-    using slow = await house.client({ clientId: "slow", properties: { receiveMaximum: 1 } });
-    using writer = await house.client({ clientId: "two-writer" });
-    await subscribed(quick, "two", 0);
-    await subscribed(slow, "two");
-    const payloads = ["in flight", "queued", "behind it", "last"];
-    for (const [i, payload] of payloads.entries()) {
-      await published(writer, "two", payload, { qos: i < 2 ? 1 : 0 });
-      await pinged(writer);
-      await overwrite(writer);
-    }
-    await receives(quick, payloads);
-    await receives(slow, payloads);
-  },
+    async "when one session gets it at once at QoS 0, and the next queues it"(house) {
+      using quick = await house.client({ clientId: "quick" });
+      using slow = await house.client({ clientId: "slow", properties: { receiveMaximum: 1 } });
+      using writer = await house.client({ clientId: "two-writer" });
+      await subscribed(quick, "two", 0);
+      await subscribed(slow, "two");
+      const payloads = ["in flight", "queued", "behind it", "last"];
+      for (const [i, payload] of payloads.entries()) {
+        await published(writer, "two", payload, { qos: i < 2 ? 1 : 0 });
+        await pinged(writer);
+        await overwrite(writer);
+      }
+      await receives(quick, payloads);
+      await receives(slow, payloads);
+    },
 
-  async "when it is too large to be copied to the output, and the socket is full"(house) {
-    using reader = await house.client({ clientId: "large" });
-    using writer = await house.client({ clientId: "large-writer" });
-    await subscribed(reader, "large", 0);
-    const link = house.broker.sessions.get("large")!.link!;
-    const payloads: string[] = [];
-    while (link.buffered < 120_000) {
-      payloads.push(`${payloads.length} `.repeat(20_000).slice(0, 40_000));
-      await writer.publish({ topic: "large", payload: payloads.at(-1) });
-      await pinged(writer);
-    }
-    await receives(reader, payloads);
+    async "when it is too large to be copied to the output, and the socket is full"(house) {
+      using reader = await house.client({ clientId: "large" });
+      using writer = await house.client({ clientId: "large-writer" });
+      await subscribed(reader, "large", 0);
+      const link = house.broker.sessions.get("large")!.link!;
+      const payloads: string[] = [];
+      while (link.buffered < 120_000) {
+        payloads.push(`${payloads.length} `.repeat(20_000).slice(0, 40_000));
+        await writer.publish({ topic: "large", payload: payloads.at(-1) });
+        await pinged(writer);
+      }
+      await receives(reader, payloads);
+    },
   },
-});
+);
 
 Deno.test("a read is held until each of its payloads is released during its own packet", () => {
   const decoder = new Decoder({ maximumPacketSize: 1_000, maximumConnectSize: 1_000 });

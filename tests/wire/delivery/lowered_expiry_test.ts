@@ -35,10 +35,10 @@ overBoth("a stored session ends when a lowered limit has passed", config, async 
 overBoth("a start ends the sessions that a lowered limit has passed", config, async (house) => {
   await leaveSession(house);
   await house.restart(11_000);
-  assert.deepEqual([house.broker.sessions.get("old"), await hasPosition(house)], [
-    undefined,
-    false,
-  ]);
+  assert.deepEqual(
+    [house.broker.sessions.get("old"), await hasPosition(house)],
+    [undefined, false],
+  );
 });
 
 overBoth(

@@ -348,10 +348,11 @@ rules("publish to record", {
     await client.subscribe({
       subscriptions: [{ filter: "a" }],
       properties: {
-        userProperties: [["saguin-deletions", ""], ["saguin-filter", "topic_hash(1, 0)"], [
-          "x",
-          "y",
-        ]],
+        userProperties: [
+          ["saguin-deletions", ""],
+          ["saguin-filter", "topic_hash(1, 0)"],
+          ["x", "y"],
+        ],
       },
     });
     await client.expectSuback(1, [0]);

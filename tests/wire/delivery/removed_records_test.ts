@@ -45,10 +45,11 @@ Deno.test("D16.30 a webhook leaves out the existing values that were deleted whi
   using receiver = new Receiver();
   receiver.answer = ({ records }) => records.some(({ payload }) => payload === "gone") ? 503 : 204;
   await using server = await InProcessServer.start({ channels: "state: {type: latest}" });
-  await server.publish(["state/a", "gone"], ["kept/a", "gone", { retain: true }], [
-    "state/b",
-    "stays",
-  ]);
+  await server.publish(
+    ["state/a", "gone"],
+    ["kept/a", "gone", { retain: true }],
+    ["state/b", "stays"],
+  );
   const hook = receiver.webhook(["state/#", "kept/#"], { send_existing_values: true });
   await server.reload({ more: `bridges: ${JSON.stringify({ hook })}` });
   await until("a failed request", () => receiver.posts.some(({ body }) => body.includes("gone")));

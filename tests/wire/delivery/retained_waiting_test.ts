@@ -55,11 +55,11 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
   });
   await t.step("deletions, QoS 1, routes without the key and Wills do not wait", async () => {
     for (
-      const [topic, payload, qos] of [["state", "", 0], ["state", "1", 1], [
-        "prompt",
-        "1",
-        0,
-      ]] as const
+      const [topic, payload, qos] of [
+        ["state", "", 0],
+        ["state", "1", 1],
+        ["prompt", "1", 0],
+      ] as const
     ) {
       await send("state", "older");
       await send(topic, payload, { qos });

@@ -297,10 +297,10 @@ overBoth(
       properties: { receiveMaximum: 2 },
     });
     await client.subscribe({
-      subscriptions: [{ filter: "t/#", qos: 2, retainAsPublished: true }, {
-        filter: "log/#",
-        qos: 1,
-      }],
+      subscriptions: [
+        { filter: "t/#", qos: 2, retainAsPublished: true },
+        { filter: "log/#", qos: 1 },
+      ],
       properties: { subscriptionIdentifiers: [42] },
     });
     await client.expectSuback(1, [2, 1]);

@@ -97,148 +97,163 @@ rules("an UNSUBSCRIBE waits for no acknowledgement", CHANNELS, {
   },
 });
 
-rules("an UNSUBSCRIBE waits for stored values", { ...CHANNELS, limits: WAIT }, {
-  "D17.19 through many windows, of retained messages and of a latest channel": async (house) => {
-    await retain(house, "a", "values");
-    for (const filter of ["a/#", "values/#"]) {
-      for (const expiry of [0, 60]) {
-        using reader = await withFullWindow(house, `${filter[0]}-${expiry}`, filter, expiry);
-        await house.time.pass(1_900);
-        await reader.acknowledge();
-        assert.equal(await ahead(reader.client, 2), VALUES - 5, `${filter} ${expiry}`);
-        assert.deepEqual(filtersOf(house, `${filter[0]}-${expiry}`), []);
+rules(
+  "an UNSUBSCRIBE waits for stored values",
+  { ...CHANNELS, limits: WAIT },
+  {
+    "D17.19 through many windows, of retained messages and of a latest channel": async (house) => {
+      await retain(house, "a", "values");
+      for (const filter of ["a/#", "values/#"]) {
+        for (const expiry of [0, 60]) {
+          using reader = await withFullWindow(house, `${filter[0]}-${expiry}`, filter, expiry);
+          await house.time.pass(1_900);
+          await reader.acknowledge();
+          assert.equal(await ahead(reader.client, 2), VALUES - 5, `${filter} ${expiry}`);
+          assert.deepEqual(filtersOf(house, `${filter[0]}-${expiry}`), []);
+        }
       }
-    }
-    assert.deepEqual(house.lines(CUT_OFF), []);
-  },
+      assert.deepEqual(house.lines(CUT_OFF), []);
+    },
 
-  "D17.19 a client that acknowledges nothing gets its answer, and the log tells": async (house) => {
-    await retain(house, "b", "values");
-    for (const filter of ["b/#", "values/#"]) {
-      for (const expiry of [0, 60]) {
-        using reader = await withFullWindow(house, `mute-${filter[0]}-${expiry}`, filter, expiry);
-        await house.time.pass(2_100);
-        await reader.client.expectUnsuback(2);
-        await reader.acknowledge();
-        await nothingMore(reader.client);
+    "D17.19 a client that acknowledges nothing gets its answer, and the log tells": async (
+      house,
+    ) => {
+      await retain(house, "b", "values");
+      for (const filter of ["b/#", "values/#"]) {
+        for (const expiry of [0, 60]) {
+          using reader = await withFullWindow(house, `mute-${filter[0]}-${expiry}`, filter, expiry);
+          await house.time.pass(2_100);
+          await reader.client.expectUnsuback(2);
+          await reader.acknowledge();
+          await nothingMore(reader.client);
+        }
       }
-    }
-    assert.equal(house.lines(CUT_OFF).length, 4);
-  },
+      assert.equal(house.lines(CUT_OFF).length, 4);
+    },
 
-  "D17.19 several in a row each follow their own values": async (house) => {
-    await retain(house, "c", "d");
-    using reader = await withFullWindow(house, "row", "c/#");
-    const { client } = reader;
-    await subscribed(client, "d/#");
-    await client.unsubscribe({ packetId: 3, filters: ["d/#"] });
-    await client.unsubscribe({ packetId: 4, filters: ["none"] });
-    await reader.acknowledge();
-    const first = await ahead(client, 2);
-    assert(first >= VALUES - 5, `${first}`);
-    assert.equal(first + await ahead(client, 3), 2 * VALUES - 5);
-    await client.expectUnsuback(4, [0x11]);
-  },
+    "D17.19 several in a row each follow their own values": async (house) => {
+      await retain(house, "c", "d");
+      using reader = await withFullWindow(house, "row", "c/#");
+      const { client } = reader;
+      await subscribed(client, "d/#");
+      await client.unsubscribe({ packetId: 3, filters: ["d/#"] });
+      await client.unsubscribe({ packetId: 4, filters: ["none"] });
+      await reader.acknowledge();
+      const first = await ahead(client, 2);
+      assert(first >= VALUES - 5, `${first}`);
+      assert.equal(first + await ahead(client, 3), 2 * VALUES - 5);
+      await client.expectUnsuback(4, [0x11]);
+    },
 
-  "D17.19 another filter ends at once, and is answered at a full window": async (house) => {
-    await retain(house, "e");
-    using client = await house.client({ clientId: "other", properties: { receiveMaximum: 5 } });
-    await subscribed(client, "live");
-    await subscribed(client, "e/#");
-    for (let n = 0; n < 5; n++) await client.expectPublish();
-    await client.unsubscribe({ packetId: 2, filters: ["live"] });
-    await client.expectUnsuback(2, [0]);
-    assert.deepEqual(filtersOf(house, "other"), ["e/#"]);
-  },
+    "D17.19 another filter ends at once, and is answered at a full window": async (house) => {
+      await retain(house, "e");
+      using client = await house.client({ clientId: "other", properties: { receiveMaximum: 5 } });
+      await subscribed(client, "live");
+      await subscribed(client, "e/#");
+      for (let n = 0; n < 5; n++) {
+        await client.expectPublish();
+      }
+      await client.unsubscribe({ packetId: 2, filters: ["live"] });
+      await client.expectUnsuback(2, [0]);
+      assert.deepEqual(filtersOf(house, "other"), ["e/#"]);
+    },
 
-  "D17.19 a SUBSCRIBE of the same filter does not overtake it": async (house) => {
-    await retain(house, "f");
-    using reader = await withFullWindow(house, "again", "f/#");
-    await reader.client.subscribe({ subscriptions: [{ filter: "f/#", qos: 1 }] });
-    await reader.client.expectUnsuback(2, [0]);
-    await reader.client.expectSuback(1, [1]);
-    await house.time.pass(20_000);
-    assert.deepEqual(filtersOf(house, "again"), ["f/#"]);
-  },
+    "D17.19 a SUBSCRIBE of the same filter does not overtake it": async (house) => {
+      await retain(house, "f");
+      using reader = await withFullWindow(house, "again", "f/#");
+      await reader.client.subscribe({ subscriptions: [{ filter: "f/#", qos: 1 }] });
+      await reader.client.expectUnsuback(2, [0]);
+      await reader.client.expectSuback(1, [1]);
+      await house.time.pass(20_000);
+      assert.deepEqual(filtersOf(house, "again"), ["f/#"]);
+    },
 
-  "D17.19 it is carried out if its client leaves meanwhile": async (house) => {
-    await retain(house, "g");
-    for (const leave of [left, (client: WireClient) => client.close()]) {
-      const clientId = `gone-${leave.name}`;
-      using reader = await withFullWindow(house, clientId, "g/#", 60);
-      await leave(reader.client);
-      await house.away(clientId);
-      await until("the filter to go", () => filtersOf(house, clientId).length === 0);
-    }
-  },
+    "D17.19 it is carried out if its client leaves meanwhile": async (house) => {
+      await retain(house, "g");
+      for (const leave of [left, (client: WireClient) => client.close()]) {
+        const clientId = `gone-${leave.name}`;
+        using reader = await withFullWindow(house, clientId, "g/#", 60);
+        await leave(reader.client);
+        await house.away(clientId);
+        await until("the filter to go", () => filtersOf(house, clientId).length === 0);
+      }
+    },
 
-  "D17.19 behind slow storage, while other answers keep their second": async (house) => {
-    await retain(house, "h");
-    for (const [stalledMs, count] of [[8_000, VALUES], [11_000, 0]]) {
-      using client = (await durable(house, `stalled-${stalledMs}`)).client;
-      const gate = house.faults.hold("submit");
-      await subscribed(client, "h/#");
-      await client.unsubscribe({ packetId: 2, filters: ["h/#"] });
-      await client.pingreq();
-      await client.publish({ topic: "other", payload: "x", qos: 1, packetId: 3 });
-      await until("the copies to wait", () => gate.waiting > 0);
-      await house.time.pass(1_000);
-      await client.expectPingresp();
-      await client.expectPuback(3);
-      await house.time.pass(stalledMs);
-      await house.settled();
-      gate.open();
-      assert.equal(await ahead(client, 2), count);
-    }
-  },
+    "D17.19 behind slow storage, while other answers keep their second": async (house) => {
+      await retain(house, "h");
+      for (const [stalledMs, count] of [[8_000, VALUES], [11_000, 0]]) {
+        using client = (await durable(house, `stalled-${stalledMs}`)).client;
+        const gate = house.faults.hold("submit");
+        await subscribed(client, "h/#");
+        await client.unsubscribe({ packetId: 2, filters: ["h/#"] });
+        await client.pingreq();
+        await client.publish({ topic: "other", payload: "x", qos: 1, packetId: 3 });
+        await until("the copies to wait", () => gate.waiting > 0);
+        await house.time.pass(1_000);
+        await client.expectPingresp();
+        await client.expectPuback(3);
+        await house.time.pass(stalledMs);
+        await house.settled();
+        gate.open();
+        assert.equal(await ahead(client, 2), count);
+      }
+    },
 
-  "D17.19 behind storage that cannot be read, though other messages flow": async (house) => {
-    await retain(house, "values");
-    using writer = await house.client({ clientId: "steady" });
-    using client = await house.client({ clientId: "busy" });
-    await subscribed(client, "steady");
-    const store = house.providers.get("store")!.latest("values");
-    const { scan } = store;
-    store.scan = () => {
-      throw new StorageFailure("failed", "away");
-    };
-    await subscribed(client, "values/#");
-    await client.unsubscribe({ packetId: 2, filters: ["values/#"] });
-    for (let n = 0; n < 3; n++) {
-      await published(writer, "steady", "x");
-      await taken(client, "steady");
-      await house.time.pass(n === 0 ? 1_000 : 4_000);
-      await pinged(client);
-    }
-    await house.time.pass(2_000);
-    await client.expectUnsuback(2);
-    store.scan = scan;
-  },
+    "D17.19 behind storage that cannot be read, though other messages flow": async (house) => {
+      await retain(house, "values");
+      using writer = await house.client({ clientId: "steady" });
+      using client = await house.client({ clientId: "busy" });
+      await subscribed(client, "steady");
+      const store = house.providers.get("store")!.latest("values");
+      const { scan } = store;
+      store.scan = () => {
+        throw new StorageFailure("failed", "away");
+      };
+      await subscribed(client, "values/#");
+      await client.unsubscribe({ packetId: 2, filters: ["values/#"] });
+      for (let n = 0; n < 3; n++) {
+        await published(writer, "steady", "x");
+        await taken(client, "steady");
+        await house.time.pass(n === 0 ? 1_000 : 4_000);
+        await pinged(client);
+      }
+      await house.time.pass(2_000);
+      await client.expectUnsuback(2);
+      store.scan = scan;
+    },
 
-  "D17.19 behind a full socket": async (house) => {
-    await retain(house, "i");
-    using writer = await house.client({ clientId: "flood" });
-    using client = await house.client({ clientId: "narrow" });
-    await subscribed(client, "flood", 0);
-    await stuffed(house, "narrow", writer, "flood");
-    await client.subscribe({ subscriptions: [{ filter: "i/#", qos: 0 }] });
-    await until("the SUBSCRIBE", () => filtersOf(house, "narrow").includes("i/#"));
-    await client.unsubscribe({ packetId: 2, filters: ["i/#"] });
-    await house.time.pass(3_000);
-    let retained = 0;
-    for (let packet; (packet = await client.next()).type !== "unsuback";) {
-      if (packet.type === "publish" && packet.retain) retained++;
-    }
-    assert.equal(retained, VALUES);
+    "D17.19 behind a full socket": async (house) => {
+      await retain(house, "i");
+      using writer = await house.client({ clientId: "flood" });
+      using client = await house.client({ clientId: "narrow" });
+      await subscribed(client, "flood", 0);
+      await stuffed(house, "narrow", writer, "flood");
+      await client.subscribe({ subscriptions: [{ filter: "i/#", qos: 0 }] });
+      await until("the SUBSCRIBE", () => filtersOf(house, "narrow").includes("i/#"));
+      await client.unsubscribe({ packetId: 2, filters: ["i/#"] });
+      await house.time.pass(3_000);
+      let retained = 0;
+      for (let packet; (packet = await client.next()).type !== "unsuback";) {
+        if (packet.type === "publish" && packet.retain) {
+          retained++;
+        }
+      }
+      assert.equal(retained, VALUES);
+    },
   },
-});
+);
 
-rules("an UNSUBSCRIBE at max_subscriptions", { limits: `max_subscriptions: 1\n${WAIT}` }, {
-  "D17.19 it makes room for the next SUBSCRIBE": async (house) => {
-    await retain(house, "j");
-    using reader = await withFullWindow(house, "one", "j/#");
-    await reader.client.subscribe({ subscriptions: [{ filter: "k", qos: 1 }] });
-    await reader.client.expectUnsuback(2, [0]);
-    await reader.client.expectSuback(1, [1]);
+rules(
+  "an UNSUBSCRIBE at max_subscriptions",
+  { limits: `max_subscriptions: 1\n${WAIT}` },
+  {
+    "D17.19 it makes room for the next SUBSCRIBE": async (house) => {
+      await retain(house, "j");
+      using reader = await withFullWindow(house, "one", "j/#");
+      await reader.client.subscribe({ subscriptions: [{ filter: "k", qos: 1 }] });
+      await reader.client.expectUnsuback(2, [0]);
+      await reader.client.expectSuback(1, [1]);
+    },
   },
-}, ["memory"]);
+  ["memory"],
+);

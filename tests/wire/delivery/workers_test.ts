@@ -232,11 +232,12 @@ overBoth("upgrade_qos delivers at the QoS of the subscription", GROUPS, async (h
     await published(writer, topic, "high");
   }
   await pass(house, 2_000);
-  const rows = [["raised/#", 1, 1], ["raised/#", 2, 2], ["raised/#", 0, 0], [
-    "log/#",
-    1,
-    0,
-  ]] as const;
+  const rows = [
+    ["raised/#", 1, 1],
+    ["raised/#", 2, 2],
+    ["raised/#", 0, 0],
+    ["log/#", 1, 0],
+  ] as const;
   for (const [filter, qos, expected] of rows) {
     for (const prefix of ["", `$share/g${qos}/`]) {
       using reader = await member(house, "", prefix + filter, { qos });

@@ -175,10 +175,10 @@ Deno.test("L8 a queue is named, blocked and recovers; a lower limit opens all da
     using member = await WireClient.connected(target.mqtt);
     const payload = "x".repeat(100_000);
     for (
-      const [filter, topic] of [["$saguin/queue/jobs", "jobs/a"], [
-        "$share/g/pictures/#",
-        "pictures/a",
-      ]]
+      const [filter, topic] of [
+        ["$saguin/queue/jobs", "jobs/a"],
+        ["$share/g/pictures/#", "pictures/a"],
+      ]
     ) {
       await subscribed(member, filter);
       await published(publisher, topic, payload);

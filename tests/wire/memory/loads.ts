@@ -115,8 +115,10 @@ export const LOADS: Record<string, (target: Target, size: number) => Promise<() 
           const { reasonCode } = await client.expect("connack");
           if (reasonCode !== 0) return assert.equal(reasonCode, 0x97);
           target.sessions.push(clientId);
-          const filters = Array.from({ length: 100 }, (_, k) =>
-            `cmd/${clientId}/${k}/${"x".repeat(400)}`);
+          const filters = Array.from(
+            { length: 100 },
+            (_, k) => `cmd/${clientId}/${k}/${"x".repeat(400)}`,
+          );
           await client.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 1 })) });
           await client.expect("suback");
         }

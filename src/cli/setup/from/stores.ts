@@ -129,13 +129,17 @@ export function demandSound(source: string, data: string): void {
       }
     });
     // As in a restore, a garbled note or message does not cost the whole database.
-    checkDatabase(path, {
-      finding(sentence) {
-        throw new Error(sentence.replaceAll(path, "the file"));
+    checkDatabase(
+      path,
+      {
+        finding(sentence) {
+          throw new Error(sentence.replaceAll(path, "the file"));
+        },
+        survivable() {},
+        note() {},
+        progress() {},
       },
-      survivable() {},
-      note() {},
-      progress() {},
-    }, { checksums: false });
+      { checksums: false },
+    );
   });
 }

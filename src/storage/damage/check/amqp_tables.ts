@@ -9,8 +9,7 @@ import { checkedRows } from "./each_row.ts";
 const MESSAGE = "'queue ' || queue_id || ', position ' || seq";
 
 /** The built-in `amq.*` exchanges always exist and are not stored. */
-const unknown = (column: string) =>
-  `(${column} NOT GLOB 'amq.*' OR
+const unknown = (column: string) => `(${column} NOT GLOB 'amq.*' OR
     ${column} GLOB '${VHOST_PREFIX}*' AND ${column} NOT GLOB '${VHOST_PREFIX}*/amq.*')
    AND ${column} NOT IN (SELECT name FROM amqp_exchange)`;
 

@@ -129,15 +129,18 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   ): Promise<Selection | BelowFloor> {
     const floor = this.floorOffset;
     if (from < floor) return { belowFloor: true, floor };
-    const { rows: records, next } = select<StoredRecord>({
-      end: this.nextOffset,
-      segment: (number, end) => this.#index.segment(number, end),
-      walk: (from, end, visit) =>
-        this.#walk(from, (record) => {
-          const { offset, message } = record;
-          return offset < end && visit(record, offset, message.topic, recordSize(message));
-        }),
-    }, { from, filters, max, maxBytes });
+    const { rows: records, next } = select<StoredRecord>(
+      {
+        end: this.nextOffset,
+        segment: (number, end) => this.#index.segment(number, end),
+        walk: (from, end, visit) =>
+          this.#walk(from, (record) => {
+            const { offset, message } = record;
+            return offset < end && visit(record, offset, message.topic, recordSize(message));
+          }),
+      },
+      { from, filters, max, maxBytes },
+    );
     // A long search takes many calls, so yield to the event loop between them.
     if (records.length < max && next < this.nextOffset && next - from >= SEGMENT_RECORDS) {
       await nextTurn();

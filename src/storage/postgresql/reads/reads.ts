@@ -131,14 +131,10 @@ export class PostgresqlReads {
     switch (read.op) {
       case "window": {
         const { max, maxBytes, from } = read;
-        const [rows, [[floor]]] = await runner.run([[
-          SQL.window,
-          channel,
-          max,
-          maxBytes,
-          from,
-          next,
-        ], [SQL.floor, channel]]);
+        const [rows, [[floor]]] = await runner.run([
+          [SQL.window, channel, max, maxBytes, from, next],
+          [SQL.floor, channel],
+        ]);
         return { floor, records: from < floor ? undefined : packed(rows) } satisfies WindowAnswer;
       }
       case "records":

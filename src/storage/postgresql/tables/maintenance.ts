@@ -127,8 +127,8 @@ export class TableMaintenance {
           } AS given (_id, ${names})
           WHERE t._id = given._id AND t._id BETWEEN $1[cardinality($1)] AND $1[1]
             AND (${names.map((name) => `t.${name}`)}) IS DISTINCT FROM (${
-            names.map((name) => `given.${name}`)
-          })`,
+              names.map((name) => `given.${name}`)
+            })`,
           ...transposed(
             rows.map(([id, topic, doc]) => [id, ...cells(topic, doc)]),
             1 + names.length,

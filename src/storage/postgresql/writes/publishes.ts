@@ -118,8 +118,10 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
  * Returns the SQL that allocates the next offsets of a channel for new messages. It locks the
  * channel's row, so concurrent writers are serialised.
  */
-const take = (more = "", condition = "") =>
-  `WITH taken AS (${updateChannel(`next = next + ${COUNT}, bytes = bytes + ${BYTES} ${more}`)}
+const take = (
+  more = "",
+  condition = "",
+) => `WITH taken AS (${updateChannel(`next = next + ${COUNT}, bytes = bytes + ${BYTES} ${more}`)}
     ${condition} RETURNING next - ${COUNT} - 1 AS base)`;
 
 const INTO_RECORDS = `INSERT INTO records (channel, "offset", ${RECORD_COLUMNS})
@@ -147,8 +149,8 @@ const SET = `${
 }
   INSERT INTO latest_values (channel, "offset", ${COLUMNS}) SELECT $1, base + number, ${VALUES} FROM taken, ${GIVEN}
   ON CONFLICT (channel, topic) DO UPDATE SET ("offset", ${COLUMNS}) = (excluded.offset, ${
-  COLUMNS.replace(/\w+/g, "excluded.$&")
-})`;
+    COLUMNS.replace(/\w+/g, "excluded.$&")
+  })`;
 
 const UNSET = `WITH gone AS (DELETE ${ofTopics("$2")} RETURNING 1)
   ${updateChannel("entries = entries - (SELECT count(*) FROM gone)")}`;

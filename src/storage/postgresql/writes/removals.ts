@@ -96,8 +96,9 @@ export function erase({ channel, index }: ChannelState, offsets: readonly Offset
  * Returns SQL that selects a channel's oldest messages, filtered by `condition`. The result column
  * `earlier` is a running total: the size of all previous rows.
  */
-const oldest = (condition: string) =>
-  `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
+const oldest = (
+  condition: string,
+) => `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
     FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY "offset" LIMIT ${TRIM_ROWS}) AS oldest`;
 
 /** The deletion stops at the first message that is within the age and size limits. */

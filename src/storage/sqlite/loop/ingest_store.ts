@@ -126,8 +126,9 @@ export class SqliteIngest implements IngestStore {
       next?.catch(() => {});
       const rows = rowsOfPiece(piece);
       if (!scan.columns.includes(DOCUMENT)) yield rows;
-      else {yield* withLongDocuments(rows, (ids) =>
-          this.reads.read({ op: "documents", table, ids }));}
+      else {
+        yield* withLongDocuments(rows, (ids) => this.reads.read({ op: "documents", table, ids }));
+      }
       if (cursor.ended) return;
       piece = await (next ?? read(cursor));
     }

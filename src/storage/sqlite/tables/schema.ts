@@ -155,7 +155,7 @@ class TableMaker {
     const table = quoted(name);
     const isSmall =
       database.prepare(`SELECT 1 FROM ${table} LIMIT 1 OFFSET ${INDEXED_AT_ONCE}`).get() ===
-        undefined;
+      undefined;
     for (const index of this.#indexes) {
       if (isSmall || isInSchema(database, index.name)) {
         this.#index(index.name, indexOn(name, index));

@@ -70,10 +70,11 @@ function offsetOf(zone: string): string {
   const text = `ltrim(replace(replace(${zone},'UTC','Z'),'GMT','Z'),'Z')`;
   const anyOf = (value: string, hours: readonly string[], ends: readonly string[]) =>
     hours.flatMap((hour) => ends.map((end) => `${value} GLOB '[+-]${hour}${end}'`)).join(" OR ");
-  const withMinutes = anyOf(`${text}||' '`, ["[01][0-9]", "[0-9]"], [
-    ":[0-5][0-9][[ ]*",
-    "[0-5][0-9][[ ]*",
-  ]);
+  const withMinutes = anyOf(
+    `${text}||' '`,
+    ["[01][0-9]", "[0-9]"],
+    [":[0-5][0-9][[ ]*", "[0-5][0-9][[ ]*"],
+  );
   const number = `CAST(replace(${text},':','') AS INTEGER)`;
   const seconds = `CASE WHEN abs(${number}) < 1500 THEN ${number}/100*3600+${number}%100*60 END`;
   return `CASE WHEN ${withMinutes} THEN ${seconds} WHEN ${text} = '' THEN 0 ` +

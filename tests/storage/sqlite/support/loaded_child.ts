@@ -6,10 +6,10 @@ import { appendRow, message, testProvider } from "./provider.ts";
 
 const [file, acknowledge] = Deno.args as [string, "committed" | "synced"];
 const { provider } = testProvider(file, { acknowledge });
-await provider.open([{ channel: "readings", kind: "append" }, {
-  channel: "state",
-  kind: "latest",
-}]);
+await provider.open([
+  { channel: "readings", kind: "append" },
+  { channel: "state", kind: "latest" },
+]);
 const store = provider.append("readings");
 const state = provider.latest("state");
 const encoder = new TextEncoder();

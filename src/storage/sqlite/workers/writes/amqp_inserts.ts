@@ -27,8 +27,8 @@ const SQL = {
   plain: `${INTO}) SELECT id, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
   run: `${INTO}) SELECT id, ?, ?, own.*
     FROM (VALUES ${
-    new Array(ROWS_AT_ONCE).fill("(?, ?, ?, ?)")
-  }) own CROSS JOIN amqp_queue WHERE id = ?`,
+      new Array(ROWS_AT_ONCE).fill("(?, ?, ?, ?)")
+    }) own CROSS JOIN amqp_queue WHERE id = ?`,
 };
 
 /**
