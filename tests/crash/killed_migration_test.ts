@@ -141,19 +141,6 @@ Deno.test("Z1 the draft of a database is refused under any name, and outlasts a 
     assert.match((await outcomeOf(check)).stderr, UNFINISHED);
   }));
 
-Deno.test("Z1 snapshots that an older broker has written since the kill are not overwritten", () =>
-  withSources(async (path) => {
-    const command = (into: string) => ["--sqlite-to-snapshots", `${path}/source.db`, into];
-    const steps = await stepsOf(command(`${path}/whole`));
-    const into = `${path}/used`;
-    await killedAt(steps.length >> 1, command(into));
-    assert.ok(existsSync(`${into}/saguin.moving`));
-    await writeSnapshots(into, soundState(), 1n);
-    const before = contents(into);
-    assert.match((await outcomeOf(command(into))).stderr, /name a directory without snapshots/);
-    assert.deepEqual(contents(into), before);
-  }));
-
 Deno.test("Z3 a killed --from-mosquitto starts no broker, and is repeated unless its file was edited", async () => {
   using installed = new Installed("house");
   const { command, directory } = installed;

@@ -66,7 +66,6 @@ import {
   refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
 import { hasProgressColumn } from "../sqlite/workers/schema/progress_column.ts";
-import { addingProgressColumn } from "../postgresql/schema/progress_column.ts";
 import { PROGRESS_COLUMN } from "../database/columns/progress_column.ts";
 import { GARBLED_PROGRESS } from "../sessions/progress_text.ts";
 
@@ -217,7 +216,6 @@ class PostgresqlImport {
     const { file, server } = this;
     demandCounters(file);
     await rowsOf(server, "BEGIN");
-    if (hasProgressColumn(file)) await server.run(await addingProgressColumn(server));
     for (const table of Object.keys(TABLES).filter((table) => hasTable(file, table))) {
       await this.#copy(table);
     }
@@ -277,9 +275,11 @@ class PostgresqlImport {
           [`ALTER TABLE ${quoted(table)} ADD COLUMN ${columnSql(column, type)}`],
           ["INSERT INTO saguin_columns VALUES ($1, $2, $3, 0)", table, column, sql],
         );
-      } else {this.report.note(
+      } else {
+        this.report.note(
           `column ${column} of table ${table} is not the broker's, and stays behind`,
-        );}
+        );
+      }
     }
     await this.server.run(statements);
     await this.#copy(table);

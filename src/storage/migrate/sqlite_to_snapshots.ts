@@ -33,7 +33,7 @@ export async function sqliteToSnapshots(
   let source: DatabaseExport | undefined;
   try {
     const opened = source = DatabaseExport.open(behindLinks(from));
-    return await draft.fill(stamp.now, async () => {
+    return await draft.fill(async () => {
       const strays = opened.strays();
       for (const name of strays) {
         report.failed(`${from}: channel ${name} has rows and no counters; it is not moved`);

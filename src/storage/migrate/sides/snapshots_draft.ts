@@ -2,26 +2,19 @@
  * A snapshot directory while a migration fills it. It may be a mount or hold other files, so it
  * cannot be built elsewhere and renamed. Instead it has the file `saguin.moving` from before the
  * first snapshot until the last one is on the disk.
- *
- * That file holds the time of the migration's manifest, which is written first and removed last. An
- * older broker ignores the file, but its stop writes a new manifest. So its snapshots are never
- * mistaken for leftovers.
  */
 import { dirname } from "node:path/posix";
 import { inheritOwner, makeOwnedFolder } from "../../../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import { ProviderLock } from "../../opening/lock.ts";
 import { FileDirectory, type NewFile } from "../../snapshot/files/directory.ts";
-import { openFile } from "../../snapshot/encoding/file_header.ts";
 import {
   isSnapshotFile,
   isTemporaryFile,
   LOCK_FILE,
   MANIFEST_FILE,
 } from "../../snapshot/files/file_names.ts";
-import { FileKind, SnapshotFault } from "../../snapshot/encoding/format.ts";
 import { MOVING_FILE } from "../../opening/unfinished.ts";
 import { NOTE_FILE } from "../steps/page_size_note.ts";
 import { lookAt, refusal } from "../steps/places.ts";
@@ -31,12 +24,8 @@ export class SnapshotsDraft extends FileDirectory {
   /**
    * Lets `move` write into the locked directory, which is created if necessary. If it throws or moves
    * nothing, the directory is left as it was.
-   * @param writtenAt the time that `move` gives the manifest
    */
-  async fill(
-    writtenAt: Nanoseconds,
-    move: () => Promise<MigrationOutcome>,
-  ): Promise<MigrationOutcome> {
+  async fill(move: () => Promise<MigrationOutcome>): Promise<MigrationOutcome> {
     const { path } = this;
     using undo = new DisposableStack();
     let isFilled = false;
@@ -53,7 +42,7 @@ export class SnapshotsDraft extends FileDirectory {
     const wasLeft = this.#has(MOVING_FILE);
     if (wasLeft) await this.#removeLeftovers();
     try {
-      await this.writeLine(MOVING_FILE, String(writtenAt));
+      await this.writeLine(MOVING_FILE, "A migration is filling this directory.");
       const outcome = await move();
       isFilled = anythingMoved(outcome);
       return outcome;
@@ -78,7 +67,7 @@ export class SnapshotsDraft extends FileDirectory {
       throw refusal(`${path} cannot be read: ${errorText(error)}`, error);
     });
     const taken = names.find((name) => name === MANIFEST_FILE || isSnapshotFile(name));
-    if (taken === undefined || await this.#holdsOnlyLeftovers()) return;
+    if (taken === undefined || names.includes(MOVING_FILE)) return;
     throw refusal(`${path} holds ${taken}; name a directory without snapshots, or remove them`);
   }
 
@@ -100,19 +89,6 @@ export class SnapshotsDraft extends FileDirectory {
     await this.sync();
   }
 
-  async #holdsOnlyLeftovers(): Promise<boolean> {
-    const mark = await this.read(MOVING_FILE);
-    const manifest = mark && await this.read(MANIFEST_FILE);
-    if (manifest === undefined) return false;
-    try {
-      const { writtenAt } = openFile(manifest, FileKind.Manifest).header;
-      return new TextDecoder().decode(mark).trim() === String(writtenAt);
-    } catch (error) {
-      if (error instanceof SnapshotFault) return false;
-      throw error;
-    }
-  }
-
   async #removeLeftovers(): Promise<void> {
     for (const name of await this.list()) {
       if (isTemporaryFile(name) || name === NOTE_FILE) await this.remove(name);
@@ -122,7 +98,6 @@ export class SnapshotsDraft extends FileDirectory {
 
   async #removeSnapshots(): Promise<void> {
     for (const name of await this.list()) if (isSnapshotFile(name)) await this.remove(name);
-    await this.sync();
     removeIfThere(`${this.path}/${MANIFEST_FILE}`);
     await this.sync();
   }

@@ -10,10 +10,9 @@ export const IS_MARKED = `to_regclass('${MARK}') IS NOT NULL`;
 export const MARK_UNFINISHED: Statement = [`CREATE TABLE IF NOT EXISTS ${MARK} ()`];
 export const MARK_FINISHED: Statement = [`DROP TABLE IF EXISTS ${MARK}`];
 
-/** An older broker ignores the mark. Once it has used the schema, the mark means nothing. */
 export const REFUSE_UNFINISHED = demand(
   Raised.Refused,
   `a migration into this schema has not finished; run it again, or drop the table ${MARK} to ` +
     "start without its data",
-  `NOT ${IS_MARKED} OR EXISTS (SELECT FROM channels)`,
+  `NOT ${IS_MARKED}`,
 );
