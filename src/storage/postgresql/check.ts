@@ -274,7 +274,7 @@ async function checkRollups(runner: Runner, schema: string, report: CheckReport)
   }
 }
 
-/** Version 0.4.0 changed these notes and kept their first size. It counts against no limit. */
+/** A stored note of this kind may state its first size. That size counts against no limit. */
 function mayHaveStaleSize(channel: string, topic: string): boolean {
   return channel === BRIDGE_NOTES && topic.endsWith("/sent");
 }

@@ -34,6 +34,7 @@ import {
   storedIndexes,
 } from "./tables/schema.ts";
 import { NAMES_STANDBY, NO_STANDBY } from "./client/transactions.ts";
+import { planUpgrade } from "./schema/upgrade_plan.ts";
 import { REFUSE_UNFINISHED } from "./schema/unfinished.ts";
 
 const TIMEOUT_MS = 5_000;
@@ -163,7 +164,7 @@ export class PostgresqlStoredData implements StoredData, Runner {
       await this.#refuse([unless(NO_STANDBY, NAMES_STANDBY)]);
     }
     if (version > 0) await this.run([CHECK_RIGHTS, REFUSE_UNFINISHED, checkKinds(stores)]);
-    await this.#check(stepsAfter(version));
+    await this.#check(version > 0 ? await planUpgrade(this, version) : stepsAfter(0));
     for (const table of ingest) {
       await this.#check(await (version > 0 ? changesOf(this.#reads, table) : this.#create(table)));
     }

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { hasHistory, releasedCommand } from "../../support/releases.ts";
 import { assertChangesAreForetold } from "../../ingest/changes.ts";
 import { route } from "../../ingest/growing.ts";
 import { IngestPlant } from "../../ingest/plant.ts";
@@ -50,16 +49,5 @@ Deno.test("N34 the check foretells a start on PostgreSQL", async (t) => {
     const { code, stdout, stderr } = await check(broker, "--strict");
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^not read: provider store: .*pg_hba/m);
-  });
-  await t.step({
-    name: "release 3d60cf96 opens the schema",
-    ignore: !hasHistory(),
-    async fn() {
-      plant.configure(good);
-      broker.command = releasedCommand("3d60cf96");
-      await broker.startAgain();
-      await plant.publish([["plant/a/d1", { t: 2 }]]);
-      assert.equal((await plant.ask("series?every=1h&figures=sum")).rows[0].t_sum, 2);
-    },
   });
 });

@@ -34,7 +34,7 @@ const CASES = {
       "ALTER TABLE amqp_msg OWNER TO postgres",
       "GRANT ALL ON amqp_msg TO saguin",
     ],
-    says: /must be owner of table amqp_msg/,
+    says: /may not upgrade the schema from version 1/,
   },
 };
 

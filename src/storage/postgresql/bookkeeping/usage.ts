@@ -58,7 +58,7 @@ const EVENTS = {
  * - the table's name
  * - its text and binary columns
  * - the trigger function that counts its bytes, if any
- * - whether that function is SECURITY DEFINER. If not, an older release created it.
+ * - whether that function is SECURITY DEFINER. If not, it is outdated.
  */
 const COUNTERS = `SELECT relname, ARRAY(SELECT quote_ident(attname) FROM pg_attribute
       WHERE attrelid = c.oid AND attnum > 0 AND atttypid IN ('text'::regtype, 'bytea'::regtype) ORDER BY attnum),
@@ -119,15 +119,35 @@ export async function countUsage(
   ];
 }
 
-/** Returns the SQL that makes a table's trigger, if it has one, count a text column that is being added. */
+interface CounterChange {
+  /** The name of the table's trigger function, if it has one. */
+  readonly name?: string;
+  /** These replace the function unless it counts the column already. They take its owner. */
+  readonly redefine: Statement[];
+  readonly recount: Statement[];
+}
+
+/** Returns the SQL that makes a table's trigger, if it has one, count a further text column. */
 export async function countNewColumn(
   runner: Runner,
   table: string,
   column: string,
-): Promise<Statement[]> {
-  const [[, columns, installed]] = await rowsOf(runner, `${COUNTERS} AND relname = $1`, table);
-  if (installed === null) return [];
-  return defineCounter(table, installed, [...columns, column]).map((text) => [text]);
+): Promise<CounterChange> {
+  const [[, columns, name]] = await rowsOf(runner, `${COUNTERS} AND relname = $1`, table);
+  if (name === null) return { redefine: [], recount: [] };
+  const source = "SELECT prosrc FROM pg_proc WHERE oid = $1::text::regproc";
+  const [[body]] = await rowsOf(runner, source, name);
+  const texts = [...new Set([...columns, column])];
+  const bytes = `${bytesOf(table, texts)} - ${grown(table)}`;
+  return {
+    name,
+    redefine: body.includes(column) ? [] : defineCounter(table, name, texts).map((text) => [text]),
+    // The column may have had values before the function counted them.
+    recount: [
+      ["DELETE FROM saguin_usage WHERE name = $1", table],
+      [`INSERT INTO saguin_usage VALUES ($1, 0, ${bytes})`, table],
+    ],
+  };
 }
 
 function bytesOf(rows: string, texts: readonly string[]): string {

@@ -1,18 +1,13 @@
 /** Takes ownership of a schema, so that only one broker writes to it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Log } from "../../../platform/log/log.ts";
-import { SchemaHeld } from "../client/failures.ts";
-import {
-  holdersOf,
-  Lock,
-  SCHEMA_VERSION,
-  stepsAfter,
-  storedVersion,
-  THIS_SCHEMA,
-} from "../schema/schema.ts";
+import { SchemaHeld, ServerAway } from "../client/failures.ts";
+import { holdersOf, Lock, SCHEMA_VERSION, storedVersion, THIS_SCHEMA } from "../schema/schema.ts";
 import { hasEnded, holderText } from "./owner_file.ts";
 import { OwnerSilence } from "./owner_silence.ts";
 import { READS_VERSION } from "../schema/schema_steps.ts";
+import { planUpgrade } from "../schema/upgrade_plan.ts";
+import { isLockTimeout } from "../tables/locks.ts";
 import { type Rows, rowsOf, type Runner } from "../client/statement.ts";
 
 export const LOOK_EVERY_MS = 100;
@@ -39,6 +34,9 @@ export const RELEASED = 0;
 export const RECONNECT_MS = 3_000;
 
 const PREPARE_EVERY_MS = 10_000;
+
+/** How long the upgrade in a migration waits for a locked table. A broker has `wait_for_database`. */
+const MIGRATION_WAIT_MS = 15_000;
 
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
@@ -220,20 +218,34 @@ export async function takeNumber(
  * schema's lock, so that no older broker is using the tables.
  * @param provider if given, the start and end of an upgrade are written to its `log`
  * @param known the current version of the tables, if the caller has read it while holding the lock
+ * @throws Error if the role lacks a right or a table stays locked. The tables are then unchanged.
  */
 export async function upgradeTables(
   session: Runner,
-  provider?: { readonly log: Log; readonly name: string },
+  provider?: { readonly log: Log; readonly name: string; readonly waitMs: number },
   known?: number,
 ): Promise<void> {
   const version = known ?? await storedVersion(session);
   if (version === SCHEMA_VERSION) return;
+  const statements = await planUpgrade(session, version);
+  const waitMs = provider?.waitMs ?? MIGRATION_WAIT_MS;
   const began = performance.now();
   const fields = { provider: provider?.name, from: version, to: SCHEMA_VERSION };
   provider?.log.info("storage is being upgraded", fields);
-  // No heartbeat is sent during the upgrade. The endless lease keeps a standby from ending it.
-  await takeNumber(session, "an upgrade", ENDLESS_LEASE_MS);
-  await session.run([...stepsAfter(version), ["UPDATE meta SET version = $1", SCHEMA_VERSION]]);
+  await rowsOf(session, "SELECT set_config('lock_timeout', $1, false)", waitMs);
+  try {
+    // No heartbeat is sent during the upgrade. The endless lease keeps a standby from ending it.
+    await takeNumber(session, "an upgrade", ENDLESS_LEASE_MS);
+    await session.run(statements);
+  } catch (error) {
+    if (!isLockTimeout(error)) throw error;
+    throw new ServerAway(
+      `the upgrade of the schema has waited ${waitMs} ms for a table that another session uses, such ` +
+        "as that of pg_dump, and has changed nothing; start again when that session has ended",
+      { cause: error },
+    );
+  }
+  await rowsOf(session, "RESET lock_timeout");
   provider?.log.info("storage is upgraded; an older saguin cannot open it any more", {
     ...fields,
     milliseconds: Math.round(performance.now() - began),

@@ -23,6 +23,7 @@ import { ServerAway } from "../client/failures.ts";
 import { holderText, OwnerFile, removeFileOf } from "./owner_file.ts";
 import { SpareConnections } from "./readiness.ts";
 import { ensureTables, holdersOf, Lock } from "../schema/schema.ts";
+import { planUpgrade } from "../schema/upgrade_plan.ts";
 import { rowsOf, type Runner } from "../client/statement.ts";
 
 const LONGEST_PAUSE_MS = 500;
@@ -126,7 +127,10 @@ export class Ownership {
     const { checkAhead } = waiting;
     let file: OwnerFile | undefined;
     try {
-      await ensureTables(session, options.schema, options.revision, options.clock.wall());
+      const { schema, revision, clock } = options;
+      const version = await ensureTables(session, schema, revision, clock.wall());
+      // A standby that could not upgrade the schema must refuse now, and not at its takeover.
+      await planUpgrade(session, version);
       for (const check of checks) await rowsOf(session, check);
       const previous = await takeLock(session, {
         ...waiting,

@@ -2,6 +2,9 @@
 import { quoted } from "../../../config/ingest/names.ts";
 import type { Statement } from "../client/statement.ts";
 
+/** Begins each line of an error's message that is a statement for the user to run. */
+export const STATEMENT_LINE = "\n    ";
+
 interface DdlChange {
   readonly verb: "CREATE" | "ALTER" | "DROP";
   readonly kind: "TABLE" | "VIEW" | "INDEX";

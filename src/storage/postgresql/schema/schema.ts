@@ -215,7 +215,7 @@ export async function storedVersion(runner: Runner): Promise<number> {
 
 /**
  * Creates the schema and its tables in one transaction if they are missing. Two brokers may call
- * this at the same time.
+ * this at the same time. Returns the version of the tables.
  * @param further statements for the same transaction
  */
 export async function ensureTables(
@@ -224,8 +224,9 @@ export async function ensureTables(
   revision: string,
   now: Nanoseconds,
   further: readonly Statement[] = [],
-): Promise<void> {
-  if (await hasTables(runner)) return;
+): Promise<number> {
+  const found = await storedVersion(runner);
+  if (found > 0) return found;
   await rowsOf(runner, `SELECT pg_advisory_lock(${Lock.Creation}, 0)`);
   if (!await hasTables(runner)) {
     // CREATE SCHEMA IF NOT EXISTS requires permission to create schemas, which the owner of an
@@ -246,6 +247,7 @@ export async function ensureTables(
     ]);
   }
   await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);
+  return await storedVersion(runner);
 }
 
 function createTables(tables: Readonly<Record<string, TableDefinition>>): Statement[] {
@@ -255,9 +257,9 @@ function createTables(tables: Readonly<Record<string, TableDefinition>>): Statem
 }
 
 /** Version 0 is a schema without the broker's tables. */
-export function stepsAfter(version: number): Statement[] {
+export function stepsAfter(version: number, upTo = SCHEMA_VERSION): Statement[] {
   const first = { to: 1, tables: { ...FIRST_TABLES, ...HOUSEKEEPING }, statements: REST };
-  return [first, ...POSTGRESQL_STEPS].filter(({ to }) => to > version)
+  return [first, ...POSTGRESQL_STEPS].filter(({ to }) => to > version && to <= upTo)
     .flatMap(({ tables, statements }) => [...createTables(tables), ...statements])
     .map((statement) => typeof statement === "string" ? [statement] : statement);
 }

@@ -3,6 +3,7 @@
  * the same steps as an old one. Never edit a step that has been released.
  */
 import { ddl } from "./ddl.ts";
+import { PROGRESS_COLUMN, UNSTAMP_PROGRESS } from "../../database/columns/progress_column.ts";
 import { GENERATION } from "../bookkeeping/generations.ts";
 import type { Statement } from "../client/statement.ts";
 import { FLOWING, KEY, REWRITTEN, type TableDefinition } from "./table_settings.ts";
@@ -97,6 +98,14 @@ const LONG_BINDINGS = [
   `CREATE UNIQUE INDEX ${index} ON ${table} (${ends}, rkey, sha256(args))`,
 ]);
 
+/** A schema of version 2 may have this column, and its broker can go on once the column is added. */
+export const ADD_PROGRESS_COLUMN = ddl(
+  "ALTER",
+  "TABLE",
+  "positions",
+  `ADD COLUMN IF NOT EXISTS ${PROGRESS_COLUMN} text`,
+);
+
 export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
   to: 2,
   tables: {
@@ -108,4 +117,8 @@ export const POSTGRESQL_STEPS: readonly PostgresqlStep[] = [{
     ],
   },
   statements: [...OLDER_BROKERS, ...SHARED_BODIES, ...GENERATIONS, ...LONG_BINDINGS],
+}, {
+  to: 3,
+  tables: {},
+  statements: [ADD_PROGRESS_COLUMN, UNSTAMP_PROGRESS],
 }];

@@ -8,8 +8,10 @@ import { sqlState } from "../client/connection.ts";
 import { GatheringRunner } from "../client/gathering.ts";
 import { rowsOf, type Runner, type Statement } from "../client/statement.ts";
 import type { PostgresqlTransactions } from "../client/transactions.ts";
-import { LIMIT_WAIT } from "../schema/progress_column.ts";
 import { isLockTimeout } from "./locks.ts";
+
+/** All writes wait while the change waits for its lock, which a dump holds until it ends. */
+const LIMIT_WAIT: Statement = ["SELECT set_config('lock_timeout', '500', true)"];
 
 const COLUMNS = `SELECT attname::text FROM pg_attribute
   WHERE attrelid = to_regclass(quote_ident($1)) AND NOT attisdropped`;

@@ -331,7 +331,7 @@ export async function changesOf(runner: Runner, table: IngestTable): Promise<Sta
     else if (stored[0] !== definitionOf(name, rollup)) {
       statements.push(...await changesOfValues(runner, table, rollup, stored[0]));
     } else if (isWide(rollup) && await isUnusedTable(runner, rollup.name)) {
-      // An earlier release created a plain table, in which no row could be stored.
+      // It may exist as a plain table, in which no row could be stored.
       statements.push(ddl("DROP", "TABLE", rollup.name), ...createRollup(table, rollup));
     }
   }
