@@ -149,7 +149,7 @@ export class StandIn implements Gateway, ConnectionEvents {
     const filters = this.settings.rules.filter(({ direction }) => direction === "in")
       .map(({ filter }) => filter);
     this.#awaited = 3;
-    this.#health.opened(terms.features.has("health") ? connection : undefined);
+    this.#health.opened(terms.isSaguin ? connection : undefined);
     connection.send(subscribePacket(5, SUBSCRIBE_ID, filters, () => 1));
     this.#queries = new PeerQueries(new BridgeContext(this.settings, this.context), connection);
     this.#ask(this.#queries, terms).catch((error) => connection.end({ reason: error.message }));

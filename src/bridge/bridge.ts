@@ -170,19 +170,19 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     deps.whyDown = undefined;
     this.connections++;
     deps.addresses.connected();
-    this.#isSaguin.set(peer, terms.relays);
+    this.#isSaguin.set(peer, terms.isSaguin);
     this.#said.clear();
     this.#carriedBefore = deps.sent + deps.received;
     // A session at another address may be the same one, as at a standby, or an older one of
     // another broker. Only a saguin gives its messages ids that tell them apart.
     const moved = this.healer.memory.moveTo(peer);
-    this.inbox.opened(connection, terms.sessionPresent && (!moved || terms.relays));
+    this.inbox.opened(connection, terms.sessionPresent && (!moved || terms.isSaguin));
     this.subscriptions.opened(connection, terms, moved);
-    this.#screening.placed = terms.features.has("values");
+    this.#screening.placed = terms.isSaguin;
     this.healer.opened(connection, terms, moved);
-    this.#losses.opened(terms.features.has("progress") ? this.healer.queries : undefined, peer);
+    this.#losses.opened(this.healer.queries, peer);
     this.outbox.opened(connection, terms, moved);
-    this.#health.opened(terms.features.has("health") ? connection : undefined);
+    this.#health.opened(terms.isSaguin ? connection : undefined);
     this.#announce();
     this.tick();
   }

@@ -1,6 +1,6 @@
 /**
  * The flag of a Will. It is stored among a message's properties, but no packet has a field for it, so
- * clients can neither see nor set it. Two saguins pass it on if they share the extension `wills`.
+ * clients can neither see nor set it. Two saguins pass it on.
  */
 import type { BorrowedMessage, Headers, PublishProperties } from "../storage/record.ts";
 
@@ -16,7 +16,7 @@ export function asWill<P extends { readonly properties: PublishProperties }>(pub
   return { ...publish, properties: { ...publish.properties, will: true } };
 }
 
-/** Flags a publish that has the label. Call it only for a connection with the extension `wills`. */
+/** Flags a publish that has the label. Call it only for a connection with a saguin. */
 export function withWillFlag<
   P extends { readonly properties: PublishProperties & { readonly userProperties?: Headers } },
 >(publish: P): P {

@@ -1,4 +1,4 @@
-import { greets } from "../broker/peers/relays.ts";
+import { greets, isSaguin } from "../broker/peers/features.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import type { ListenerConnectRules } from "../config/configuration.ts";
@@ -75,7 +75,7 @@ export function admitConnect(
       level,
       cleanStart: packet.cleanStart,
       bridge: packet.bridge === true || greets(packet.userProperties),
-      saguin: greets(packet.userProperties),
+      saguin: isSaguin(packet.userProperties),
       expiry: level === 5 ? packet.sessionExpiry ?? 0 : packet.cleanStart ? 0 : NEVER_SECONDS,
       receiveMaximum: (level === 5 ? packet.receiveMaximum : maxInflightMessages) ??
         LARGEST_RECEIVE_MAXIMUM,

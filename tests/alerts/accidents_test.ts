@@ -1,7 +1,7 @@
 /** Rules through restarts, backlogs, repeats and changes of columns, on the executable. */
 import assert from "node:assert/strict";
 import * as YAML from "yaml";
-import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
+import { headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
@@ -9,18 +9,20 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { AlertSite } from "./site.ts";
 import { assertStoredReadings } from "./stored_readings.ts";
+import { GREETING } from "../bridge/greeting.ts";
 
 const HOT = { table: "zigbee", value: "temp", above: 8 };
 
 function bridgeTo(site: AlertSite) {
-  const properties = { userProperties: [[...BRIDGE_GREETING]] };
+  const properties = { userProperties: GREETING };
   return WireClient.connected(site.broker.port, { clientId: "north", properties });
 }
 
 Deno.test("K3 a thaw within a backlog is told, a short one is not, and a replay changes nothing", async () => {
-  await using site = await AlertSite.start({ rules: { hot: { ...HOT, for: "25m" } } }, {
-    edit: ({ ingest }) => ingest.routes[1].received_at = "origin",
-  });
+  await using site = await AlertSite.start(
+    { rules: { hot: { ...HOT, for: "25m" } } },
+    { edit: ({ ingest }) => ingest.routes[1].received_at = "origin" },
+  );
   const from = Date.now() - 86_400_000;
   const backlog = async (topic: string) => {
     using bridge = await bridgeTo(site);
@@ -190,9 +192,10 @@ Deno.test("a repeated batch ends no silence, nor does a repeat after a time colu
     single: { table: "zigbee", topic: "zigbee/a", silent_for: "1s" },
     batch: { table: "plant", silent_for: "1s" },
   };
-  await using site = await AlertSite.start({ rules }, {
-    edit: ({ ingest }) => ingest.routes[0].each = "rows",
-  });
+  await using site = await AlertSite.start(
+    { rules },
+    { edit: ({ ingest }) => ingest.routes[0].each = "rows" },
+  );
   const rows = [0, 600, 1_200].map((seconds) => ({ ts: 1_700_000_000 + seconds }));
   const send = () => site.publish(["zigbee/a", rows[0]], ["plant/a", { rows }]);
   await send();

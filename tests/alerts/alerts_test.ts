@@ -1,7 +1,7 @@
 /** Rules, messages, rights and limits of alerts, on the executable. */
 import assert from "node:assert/strict";
 import * as YAML from "yaml";
-import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
+import { headersOf } from "../../src/broker/peers/relays.ts";
 import { IMPORTED_ID } from "../../src/storage/contract/ingest.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
@@ -14,6 +14,7 @@ import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { AlertSite } from "./site.ts";
+import { GREETING } from "../bridge/greeting.ts";
 
 const MANUAL = ["alerts.md", "dead-devices.md"].map((page) =>
   Deno.readTextFileSync(new URL(`../../rfcs/manual/${page}`, import.meta.url))
@@ -36,9 +37,10 @@ Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing w
     .map(([, block]) => YAML.parse(block.replace(/ for: \d+m/, " for: 1s")));
   const centre = others.find(({ alerts }) => alerts?.rules?.gateway);
   const rules = { ...first.alerts.rules, ...centre.alerts.rules };
-  await using site = await AlertSite.start({ ...first.alerts, rules }, {
-    edit: ({ ingest }) => ingest.routes.push(...first.ingest.routes, ...centre.ingest.routes),
-  });
+  await using site = await AlertSite.start(
+    { ...first.alerts, rules },
+    { edit: ({ ingest }) => ingest.routes.push(...first.ingest.routes, ...centre.ingest.routes) },
+  );
   using watcher = await Watcher.at(site.broker.port, "$SYS/alerts/#");
   await site.publish(
     ["zigbee2mqtt/freezer", { temperature: -8.5, battery: "unavailable" }],
@@ -75,9 +77,12 @@ Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing w
     ["zigbee2mqtt/test", { water_leak: "unknown" }],
   );
   assert.deepEqual([written(), before.length], [before, 1]);
-  await site.publish(["zigbee2mqtt/hall", { battery: 90 }], ["zigbee2mqtt/test", {
-    water_leak: 0,
-  }]);
+  await site.publish(
+    ["zigbee2mqtt/hall", { battery: 90 }],
+    ["zigbee2mqtt/test", {
+      water_leak: 0,
+    }],
+  );
   await site.expect("leak/zigbee2mqtt/test resolved 0");
 });
 
@@ -159,26 +164,29 @@ Deno.test("K6 alerts reach only those who ask and may, and end when their block 
   using all = new Receiver();
   using phone = new Receiver();
   const hot = { table: "plant", value: "temp", above: 8 };
-  await using site = await AlertSite.start({ rules: { leak: LEAK, hot } }, {
-    edit(document, directory) {
-      document.bridges = { all: all.webhook(["#"]), phone: phone.webhook(["$SYS/alerts/#"]) };
-      document.ingest.routes.push({ filter: "#", table: "everything" });
-      document.channels = { hot: { type: "append", filter: "$SYS/alerts/hot/#" } };
-      const rule = (topic: string) => ({ topic, allow: ["read", "write"] });
-      const acl = {
-        roles: { plain: [rule("#")], alerted: [rule("$SYS/alerts/leak/#")] },
-        users: { "*": ["plain"], guard: ["alerted"] },
-        anonymous: ["plain"],
-      };
-      Deno.writeTextFileSync(`${directory}/acl.yaml`, YAML.stringify(acl));
-      Deno.writeTextFileSync(`${directory}/users`, `guard:${cheapHash("x")}\n`, { mode: 0o600 });
-      Object.assign(document.broker.mqtt, {
-        acl_file: `${directory}/acl.yaml`,
-        password_file: `${directory}/users`,
-        allow_anonymous: true,
-      });
+  await using site = await AlertSite.start(
+    { rules: { leak: LEAK, hot } },
+    {
+      edit(document, directory) {
+        document.bridges = { all: all.webhook(["#"]), phone: phone.webhook(["$SYS/alerts/#"]) };
+        document.ingest.routes.push({ filter: "#", table: "everything" });
+        document.channels = { hot: { type: "append", filter: "$SYS/alerts/hot/#" } };
+        const rule = (topic: string) => ({ topic, allow: ["read", "write"] });
+        const acl = {
+          roles: { plain: [rule("#")], alerted: [rule("$SYS/alerts/leak/#")] },
+          users: { "*": ["plain"], guard: ["alerted"] },
+          anonymous: ["plain"],
+        };
+        Deno.writeTextFileSync(`${directory}/acl.yaml`, YAML.stringify(acl));
+        Deno.writeTextFileSync(`${directory}/users`, `guard:${cheapHash("x")}\n`, { mode: 0o600 });
+        Object.assign(document.broker.mqtt, {
+          acl_file: `${directory}/acl.yaml`,
+          password_file: `${directory}/users`,
+          allow_anonymous: true,
+        });
+      },
     },
-  });
+  );
   const login = { userName: "guard", password: "x" };
   using guard = await Watcher.at(site.broker.port, "$SYS/alerts/leak/#", login);
   using forger = await WireClient.connected(site.broker.port, { clientId: "forger", ...login });
@@ -231,12 +239,13 @@ Deno.test("K6 a rule that comes back after a start without alerts begins with th
 });
 
 Deno.test("K1 a bridged reading that is older than the last changes nothing after a start", async () => {
-  await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
-    edit: ({ ingest }) => ingest.routes[1].received_at = "origin",
-  });
+  await using site = await AlertSite.start(
+    { rules: { leak: LEAK } },
+    { edit: ({ ingest }) => ingest.routes[1].received_at = "origin" },
+  );
   await site.publish(["zigbee/sink", { water_leak: false }]);
   await site.restart("kill");
-  const properties = { userProperties: [[...BRIDGE_GREETING]] as [string, string][] };
+  const properties = { userProperties: GREETING };
   using bridge = await WireClient.connected(site.broker.port, { clientId: "north", properties });
   for (const topic of ["zigbee/sink", "zigbee/tub"]) {
     const payload = JSON.stringify(WET);

@@ -1,12 +1,13 @@
 /** Devices whose clocks restart in the year 2000, on a broker's clock that the test moves. */
 import assert from "node:assert/strict";
-import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
+import { headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published } from "../support/clients.ts";
 import { HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { said } from "./sparkplug_site.ts";
+import { GREETING } from "../bridge/greeting.ts";
 
 const Y2K = Date.UTC(2000, 0);
 const IN_2018 = Date.UTC(2018, 5);
@@ -30,7 +31,7 @@ type Reading = readonly [ts: number, temp: number, way?: { retain?: true; origin
 
 /** Sends the readings of one device on one connection, a second apart. */
 async function send(server: InProcessServer, sender: "device" | "bridge", ...readings: Reading[]) {
-  const userProperties = sender === "bridge" ? [[...BRIDGE_GREETING]] : [];
+  const userProperties = sender === "bridge" ? GREETING : [];
   const connect = { clientId: sender, properties: { userProperties } };
   using client = await WireClient.connected(server.port, connect);
   for (const [ts, temp, { retain, origin } = {}] of readings) {

@@ -1,6 +1,6 @@
 /** A copy of a value is no new report, and a resent record is no new record. */
 import assert from "node:assert/strict";
-import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
+import { headersOf } from "../../src/broker/peers/relays.ts";
 import { OwnTimes } from "../../src/broker/peers/own_times.ts";
 import { fromMilliseconds } from "../../src/platform/time/clock.ts";
 import { randomIds } from "../../src/platform/ids.ts";
@@ -12,6 +12,7 @@ import { backUp, EMPTY_DISK, healed, restore, retained, rowsAt, valuesAt } from 
 import { BadLink, ScriptedPeer } from "./peers.ts";
 import { storeOnce } from "./receipts_scenario.ts";
 import { BridgeSite, lineOf, publish, rule, to } from "./sites.ts";
+import { GREETING, nextRecord } from "./greeting.ts";
 
 const ingest = 'routes: [{filter: "+/+/door", table: t}]';
 const WAYS = ["both", "in", "out"];
@@ -35,7 +36,7 @@ async function forward(
   receivedMs: number,
   qos: 1 | 2 = 1,
 ): Promise<void> {
-  const greeting = { userProperties: [[...BRIDGE_GREETING]] as [string, string][] };
+  const greeting = { userProperties: GREETING };
   using bridge = await WireClient.connected(site.port, { clientId: "north", properties: greeting });
   const { topic, payload } = retained(line);
   const userProperties = headersOf(
@@ -114,7 +115,7 @@ Deno.test("what a restarted broker queues for an offline bridge has an id", asyn
   await using centre = await BridgeSite.start();
   const properties = {
     sessionExpiry: 3_600,
-    userProperties: [[...BRIDGE_GREETING]] as [string, string][],
+    userProperties: GREETING,
   };
   const session = { clientId: "north", cleanStart: false, properties };
   using away = await WireClient.connected(centre.port, session);
@@ -122,7 +123,7 @@ Deno.test("what a restarted broker queues for an offline bridge has an id", asyn
   await centre.crash();
   await publish(centre, { topic: "down/x", payload: "1", qos: 2 });
   using back = await WireClient.connected(centre.port, session);
-  const { properties: { userProperties } } = await back.expect("publish");
+  const { properties: { userProperties } } = await nextRecord(back);
   assert.ok(userProperties!.some(([name]) => name === "saguin-id"));
 });
 

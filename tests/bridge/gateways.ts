@@ -4,12 +4,12 @@ import { HEALTH_TOPIC } from "../../src/broker/peers/gateways/health_format.ts";
 import { VERSION } from "../../src/version.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
+import { GREETING } from "./greeting.ts";
 
 export const LIST = "sessions/gateways";
 
-export function standIn({ port }: { port: number }, clientId: string, features = "health") {
-  const userProperties = [["bridge", "saguin"], ["bridge-features", features]];
-  return WireClient.connected(port, { clientId, properties: { userProperties } });
+export function standIn({ port }: { port: number }, clientId: string) {
+  return WireClient.connected(port, { clientId, properties: { userProperties: GREETING } });
 }
 
 /** Returns when the centre has read the report. A text is sent as it is. */

@@ -1,24 +1,24 @@
 /** The labels for another saguin count towards the Maximum Packet Size of a group's member. */
 import assert from "node:assert/strict";
-import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
+import { headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
 import { BridgeSite } from "./sites.ts";
+import { GREETING } from "./greeting.ts";
 
 Deno.test("a group keeps a record that only its labels make too large for a bridge", async () => {
   await using site = await BridgeSite.start();
   const [filter, topic, payload] = ["$share/g/log/#", "log/a", "x".repeat(300)];
-  const greeting = [[...BRIDGE_GREETING]] as [string, string][];
   using small = await WireClient.connected(site.port, {
     clientId: "small",
-    properties: { userProperties: greeting, sessionExpiry: 3_600, maximumPacketSize: 600 },
+    properties: { userProperties: GREETING, sessionExpiry: 3_600, maximumPacketSize: 600 },
   });
   await subscribed(small, filter, 1);
 
   using far = await WireClient.connected(site.port, {
     clientId: "far",
-    properties: { userProperties: greeting },
+    properties: { userProperties: GREETING },
   });
   const trail = Array.from({ length: 30 }, (_, i) => `broker${1000 + i}`).join();
   const userProperties = headersOf(

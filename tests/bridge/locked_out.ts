@@ -4,12 +4,13 @@ import { published, subscribed } from "../support/clients.ts";
 import { Guarded, write } from "../support/guarded.ts";
 import { text } from "../support/house.ts";
 import type { ConnectOptions } from "../support/mqtt_bytes.ts";
+import { GREETING } from "./greeting.ts";
 
 /** The CONNECT of a bridge whose Will must never show. */
 export function asBridge(topic: string, sessionExpiry = 3_600, willDelay = 0): ConnectOptions {
   return {
     clientId: topic,
-    properties: { sessionExpiry, userProperties: [["bridge", "saguin"]] },
+    properties: { sessionExpiry, userProperties: GREETING },
     will: { topic, payload: "chosen", qos: 1, retain: true, properties: { willDelay } },
   };
 }

@@ -164,10 +164,10 @@ Deno.test("without resend_lost, a problem names the seek, which sends only the l
 });
 
 Deno.test("an empty centre gets all records and values again, and wipes no value", async () => {
-  await using sites = await pair([{ ...OUT, resend_lost: true }, {
-    direction: "both",
-    filter: "state/#",
-  }]);
+  await using sites = await pair([
+    { ...OUT, resend_lost: true },
+    { direction: "both", filter: "state/#" },
+  ]);
   const { gateway, centre } = sites;
   const VALUES =
     "SELECT CAST(payload AS TEXT) FROM latest_values WHERE channel = 'state' ORDER BY 1";
@@ -186,7 +186,7 @@ Deno.test("an empty centre gets all records and values again, and wipes no value
   assert.deepEqual(sites.atCentre(), numbers(1, 5));
 });
 
-Deno.test("D18.53 a centre's note without a witness, as of version 0.4.0, proves nothing", async () => {
+Deno.test("D18.53 a centre's note without a witness proves nothing", async () => {
   await using sites = await pair([{ ...OUT, resend_lost: true }]);
   const { gateway, centre } = sites;
   await sites.send(1, 5);

@@ -368,18 +368,6 @@ Deno.test("D18.53 a gateway without a position sends what an empty centre lacks,
   eachOnce(fleet);
 });
 
-Deno.test("D18.53 a note that version 0.4.0 has moved on no longer says that the position is lost", () => {
-  const fleet = new Fleet({ databases: 1, resendsLost: false });
-  const { gateway } = fleet;
-  fleet.publish("a");
-  LOST_POSITIONS.losePositionAndNotes(fleet, 0);
-  const { unplacedAt } = gateway.disk.note;
-  sendEach(fleet, "a");
-  gateway.disk.note.unplacedAt = unplacedAt;
-  gateway.start();
-  assert.equal(gateway.progress.state.name, "current");
-});
-
 Deno.test("D18.53 without a position, a centre that has lost a whole stream gets what came before it", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   for (const topic of "aa") fleet.publish(topic);

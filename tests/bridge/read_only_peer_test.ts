@@ -6,6 +6,7 @@ import { storageLabel } from "../../src/mqtt/peers/storage_label.ts";
 import { errorOf } from "../../src/storage/database/writes/outcomes.ts";
 import { failureOf } from "../../src/storage/sqlite/workers/connection/connection.ts";
 import { House } from "../support/house.ts";
+import { GREETING } from "./greeting.ts";
 
 const READING = { topic: "log/a", payload: "1", qos: 1, packetId: 1 };
 
@@ -28,18 +29,9 @@ Deno.test("a gateway leaves for an error of its centre's disk, however SQLite wo
   assert.deepEqual(left.map(([name]) => name), ["write", "fstat", "readonly"]);
 });
 
-Deno.test("SQLite's words count only from a centre that says nothing else, as 0.8.0 does", () => {
-  for (const words of ["disk I/O error", "attempt to write a readonly database"]) {
-    const reasonString = `storage centre.db: ${words}`;
-    assert.ok(looksForSpare({ reasonString }));
-    assert.ok(!looksForSpare({ reasonString, userProperties: [["saguin-storage", "failed"]] }));
-  }
-  assert.ok(!looksForSpare({ reasonString: "storage centre.db: database is locked" }));
-});
-
 Deno.test("only the bridge of a saguin is told why a write has failed", async () => {
   await using house = await House.open({ channels: "log: {type: append}" });
-  const greeting = { userProperties: [["bridge", "saguin"]] };
+  const greeting = { userProperties: GREETING };
   using bridge = await house.client({ clientId: "bridge", properties: greeting });
   using meter = await house.client({ clientId: "meter" });
   house.faults.refuse("submit");

@@ -2,4 +2,4 @@ import { seeded } from "../support/random.ts";
 import { resendInBusyFleet } from "./resends_scenario.ts";
 
 Deno.test("D18.80 a busy centre stores each reading once, through kills and with a cloned card", () =>
-  resendInBusyFleet(seeded("resends"), [undefined, undefined, undefined]));
+  resendInBusyFleet(seeded("resends"), 3));

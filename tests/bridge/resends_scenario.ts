@@ -46,11 +46,10 @@ async function restOfFleetSends(centre: BridgeSite): Promise<void> {
 /**
  * The first gateway's card is cloned. Half of the cards return to a centre that has kept running, and the
  * others after its kill.
- * @param commands one for each gateway; undefined runs today's broker
  */
 export async function resendInBusyFleet(
   random: Random,
-  commands: readonly (readonly string[] | undefined)[],
+  gateways: number,
   ofCentre: BrokerOptions = {},
 ): Promise<void> {
   await using all = new AsyncDisposableStack();
@@ -65,8 +64,6 @@ export async function resendInBusyFleet(
     const keys = { client_id: `gateway${number}`, publish_timeout: "2m" };
     const up = to(link, [rule("out", "log/#", { resend_lost: true })], keys);
     const site = all.use(await BridgeSite.start({ bridges: { up } }));
-    site.broker.command = commands[number];
-    if (commands[number] !== undefined) await restore(site, new Map());
     return {
       site,
       async visit(readings: number) {
@@ -86,7 +83,7 @@ export async function resendInBusyFleet(
     };
   };
 
-  const cards = await Promise.all(commands.map((_, number) => cardOf(number)));
+  const cards = await Promise.all(Array.from({ length: gateways }, (_, number) => cardOf(number)));
   for (const card of cards) await card.visit(random.between(1, 700));
   const [original, ...others] = cards;
   const clone = await cardOf(0, "clone");

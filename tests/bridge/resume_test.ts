@@ -27,7 +27,7 @@ Deno.test("D18.53 a restored gateway without a position sends the new records at
     await send(gateway, ledger, "kept", 1);
     await until("the position", () => position() > ledger.length);
   }
-  // Version 0.4.0 may run after a kill, and knows only from the note what has been sent.
+  // The note is written with the position, so it says what has been sent.
   const noted =
     "SELECT CAST(payload AS TEXT) ->> 'top' FROM latest_values WHERE topic LIKE '%/log/sent'";
   assert.deepEqual(sql(gateway, noted), [[11]]);

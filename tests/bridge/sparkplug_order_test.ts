@@ -10,7 +10,7 @@ import { PacketType } from "../../src/mqtt/packet.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import type { Message, QoS } from "../../src/storage/record.ts";
 
-const PEERS = ["saguin", "older saguin", "MQTT 5", "MQTT 3.1.1"] as const;
+const PEERS = ["saguin", "MQTT 5", "MQTT 3.1.1"] as const;
 const WINDOW = 6;
 const TOPICS = [
   { topic: "spBv1.0/g/DDATA/n/guarded" },
@@ -84,12 +84,12 @@ class Model {
       packetId: number,
     ) => this.up.push({ n: Number(message.messageId), qos, packetId, turn: labels?.turn });
     const packets = { pubrel: (packetId: number) => this.up.push(packetId) };
-    const relays = this.peer.endsWith("saguin");
-    const terms = { sessionPresent, window: WINDOW, maxQos: 2, retains: true, relays };
+    const isSaguin = this.peer === "saguin";
+    const terms = { sessionPresent, window: WINDOW, maxQos: 2, retains: true, isSaguin };
     this.#outbox.lost({ kind: "resend", reason: "" });
     this.#outbox.opened(
       { level: this.peer === "MQTT 3.1.1" ? 4 : 5, publish, packets, flush() {} } as never,
-      { ...terms, features: new Set(this.peer === "saguin" ? ["chains"] : []) } as never,
+      terms as never,
       false,
     );
   }
@@ -169,7 +169,7 @@ const steps = fc.array(
 /** Towards a saguin, a limit of 1 stands for a chain of any length. */
 function limitOf(peer: string, written: number | undefined, isStrict: boolean): number {
   if (written === undefined) return peer === "MQTT 5" && !isStrict ? 1 : WINDOW;
-  return written === 1 && peer.endsWith("saguin") ? WINDOW : written;
+  return written === 1 && peer === "saguin" ? WINDOW : written;
 }
 
 Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal holds one topic", async () => {
@@ -212,7 +212,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     await model.settle();
     assert.equal(model.unfinished.size, 0);
     assert.equal(model.delivered.size, model.topics.length);
-    const chains = peer.endsWith("saguin") && (isStrict || (written ?? 1) === 1);
+    const chains = peer === "saguin" && (isStrict || (written ?? 1) === 1);
     if (chains || limit === 1) model.assertOrder(GUARDED);
   });
   await fc.assert(property, { seed: 1, numRuns: 1_000 });
@@ -299,14 +299,12 @@ Deno.test("D18.50 a cut after an acknowledgement out of order resends Sparkplug 
   assert.deepEqual(await model.send(), [0, 1, 2, 3]);
 });
 
-Deno.test("D18.50 only a saguin that shares commits across topics gets one chain of them", async () => {
-  for (const [peer, after] of [["saguin", [0, 1, 2]], ["older saguin", [0, 0, 1]]] as const) {
-    const model = new Model(peer);
-    for (const topic of [VAT, NODE, VAT]) model.add(topic);
-    model.connect(false);
-    await model.send();
-    assert.deepEqual(model.up.map((sent) => (sent as Sent).turn!.after), after);
-  }
+Deno.test("D18.50 a saguin gets one chain across Sparkplug topics", async () => {
+  const model = new Model("saguin");
+  for (const topic of [VAT, NODE, VAT]) model.add(topic);
+  model.connect(false);
+  await model.send();
+  assert.deepEqual(model.up.map((sent) => (sent as Sent).turn!.after), [0, 1, 2]);
 });
 
 Deno.test("D18.50 a full saguin is not sent a window of Sparkplug messages for each topic", async () => {

@@ -6,8 +6,8 @@ import { overBoth, property } from "../support/house.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
 import { BridgeSite, CHANNELS, Ear, lineOf, publish, rule, to } from "./sites.ts";
+import { GREETING, nextRecord } from "./greeting.ts";
 
-const GREETING = [["bridge", "saguin"], ["bridge-features", "wills"]] as const;
 /** Too large for a batch. */
 const LARGE = "x".repeat(40_000);
 
@@ -26,7 +26,7 @@ async function reader({ port }: Reachable, userProperties: Iterable<unknown> = G
 async function willsAmong(client: WireClient, count: number, wanted = /./): Promise<string[]> {
   const labelled = new Map<string, boolean>();
   while (labelled.size < count) {
-    const packet = await client.expect("publish");
+    const packet = await nextRecord(client);
     if (!wanted.test(packet.topic)) continue;
     labelled.set(packet.topic, property(packet, "saguin-will").length > 0);
   }
@@ -43,7 +43,7 @@ async function die(at: Reachable, topics: readonly string[], will = {}): Promise
 
 const config = { channels: CHANNELS, snapshots: true };
 
-overBoth("D19.23 the flag is stored, and only a saguin with the extension gets it", config, async (
+overBoth("D19.23 the flag is stored, and only a saguin gets it", config, async (
   house,
 ) => {
   const topics = ["log/will", "plain/will", "state/will"];

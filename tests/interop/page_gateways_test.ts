@@ -16,13 +16,14 @@ Deno.test("D18.71 down, behind and old gateways come first among 200, and a repo
   await using plant = await OperatedPlant.open();
   using open = new DisposableStack();
   const reports: Record<number, object> = {
+    99: { version: "0.6.0" },
     120: { waiting: 12, age: 90 },
     150: { waiting: 41_000, age: 9_000, problems: 1 },
     160: { version: MARKUP, problems: 2 },
   };
   for (let n = 0; n < 200; n++) {
-    const gateway = open.use(await standIn(plant, `gw-${n}`, n === 99 ? "progress" : "health"));
-    if (n !== 99) await tell(gateway, reports[n]);
+    const gateway = open.use(await standIn(plant, `gw-${n}`));
+    await tell(gateway, reports[n]);
     if (n === 77 || n === 180) await gateway.disconnect();
   }
   await using browser = Browser.start();

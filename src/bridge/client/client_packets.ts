@@ -1,6 +1,5 @@
 /** A bridge rarely sends these packets, so the code favours simplicity over speed. */
-import { featuresHeader } from "../../broker/peers/features.ts";
-import { BRIDGE_GREETING } from "../../broker/peers/relays.ts";
+import { BRIDGE_GREETING, FEATURES_HEADER } from "../../broker/peers/features.ts";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import { BRIDGE_BIT } from "../../mqtt/codec/decode.ts";
 import { PropertyId } from "../../mqtt/codec/properties.ts";
@@ -45,7 +44,7 @@ export function connectPacket(
       ...greeting
         ? [
           ...[PropertyId.UserProperty, ...BRIDGE_GREETING.flatMap(field)],
-          ...[PropertyId.UserProperty, ...featuresHeader().flatMap(field)],
+          ...[PropertyId.UserProperty, ...FEATURES_HEADER.flatMap(field)],
         ]
         : [],
     ]),
@@ -56,25 +55,18 @@ export function connectPacket(
   ]);
 }
 
-/**
- * @param again if set, asks for the retained messages even if the subscription already exists. The
- *   value `"with deletions"` also asks for the topics whose message was deleted, which only a
- *   saguin broker supports.
- */
+/** @param again true to ask for the retained messages even if the subscription already exists */
 export function subscribePacket(
   level: 4 | 5,
   id: number,
   filters: readonly string[],
   qosOf: (filter: string) => number,
-  again?: "values" | "with deletions",
+  again = false,
 ): Uint8Array {
-  const handling = again === undefined ? RETAINED_IF_NEW : 0;
+  const handling = again ? 0 : RETAINED_IF_NEW;
   const options = level === 5 ? NO_LOCAL | RETAIN_AS_PUBLISHED | handling : 0;
-  const asks = again === "with deletions"
-    ? [PropertyId.UserProperty, ...["saguin-deletions", "true"].flatMap(field)]
-    : [];
   const subscriptions = filters.flatMap((filter) => [...field(filter), options | qosOf(filter)]);
-  const body = [...twoBytes(id), ...properties(level, asks), ...subscriptions];
+  const body = [...twoBytes(id), ...properties(level), ...subscriptions];
   return packet(PacketType.Subscribe << 4 | 2, body);
 }
 

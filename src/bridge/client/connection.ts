@@ -1,6 +1,6 @@
 import type { Context } from "../../broker/context.ts";
-import { type BridgeFeatures, featuresIn } from "../../broker/peers/features.ts";
-import { greets, labelled, type RelayLabels } from "../../broker/peers/relays.ts";
+import { greets, isSaguin } from "../../broker/peers/features.ts";
+import { labelled, type RelayLabels } from "../../broker/peers/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import type { Delivery } from "../../broker/session/link.ts";
 import { withWillFlag } from "../../broker/will_flag.ts";
@@ -32,10 +32,10 @@ export interface Terms {
   readonly window: number;
   readonly maxQos: QoS;
   readonly retains: boolean;
-  /** True if the remote broker is a saguin broker, which detects duplicate messages by their id. */
-  readonly relays: boolean;
-  /** The extensions that both brokers support. Empty unless the peer is a recent saguin. */
-  readonly features: BridgeFeatures;
+  /** True if the peer is a saguin with all extensions, which detects duplicates by their id. */
+  readonly isSaguin: boolean;
+  /** True if the peer calls itself a saguin, even if it lacks an extension. */
+  readonly greets: boolean;
 }
 
 export interface ConnectionLoss {
@@ -106,8 +106,8 @@ export class PeerConnection {
    */
   #suspicion: string | undefined;
   #open = false;
-  /** True if the peer has the extension `wills`, so that its label of a Will can be believed. */
-  #flagsWills = false;
+  /** True if the peer is a saguin, so that its label of a Will can be believed. */
+  #isSaguin = false;
   #paused = false;
   /** True from an acknowledgement until `#prompt` sends its ping. */
   #mayPrompt = false;
@@ -218,7 +218,7 @@ export class PeerConnection {
 
   #take(packet: PeerAcknowledgement | Incoming): void {
     if ("payload" in packet) {
-      this.events.published(this.#flagsWills ? withWillFlag(packet) : packet);
+      this.events.published(this.#isSaguin ? withWillFlag(packet) : packet);
     } else if (!this.#open) this.#connack(packet);
     else if (packet.type === PacketType.Disconnect) {
       this.wasTakenOver = packet.code === Reason.SessionTakenOver;
@@ -284,19 +284,18 @@ export class PeerConnection {
     this.#watch((properties.serverKeepAlive ?? 0) * 1_000 || bridge.keepAliveMs);
     this.packets.maximumPacketSize = properties.maximumPacketSize ?? LARGEST_PACKET_BYTES;
     this.#aliases = new PeerAliases(properties.topicAliasMaximum ?? 0);
-    const features = featuresIn(properties.userProperties);
-    this.#flagsWills = features.has("wills");
-    if (features.has("batch")) {
-      this.#input.batches = new BatchReader(true);
-      this.#batch = new BatchWriter(this.packets, () => this.flush());
-    }
+    const greeted = greets(properties.userProperties);
+    this.#isSaguin = isSaguin(properties.userProperties);
+    // The CONNECT has offered to read batches, so a peer may send them although it lacks an extension.
+    if (greeted) this.#input.batches = new BatchReader(true);
+    if (this.#isSaguin) this.#batch = new BatchWriter(this.packets, () => this.flush());
     this.events.opened({
       sessionPresent,
       window: Math.min(properties.receiveMaximum ?? Infinity, bridge.receiveMaximum),
       maxQos: properties.maximumQoS ?? bridge.maxQos,
       retains: bridge.sendRetain && properties.retainAvailable !== 0,
-      relays: greets(properties.userProperties),
-      features,
+      isSaguin: this.#isSaguin,
+      greets: greeted,
     });
   }
 

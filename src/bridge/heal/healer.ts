@@ -120,7 +120,7 @@ export class Healer {
   opened(connection: PeerConnection, terms: Terms, moved: boolean): void {
     const { deps } = this;
     if (moved) this.#forget();
-    const peer = terms.features.has("values") ? new PeerQueries(deps, connection) : undefined;
+    const peer = terms.isSaguin ? new PeerQueries(deps, connection) : undefined;
     const { cleanSession, rules } = deps.settings;
     if (this.memory.connected(terms.sessionPresent || cleanSession) || cleanSession) this.#forget();
     // A clean session cannot show a loss, and nothing shows that of a value at QoS 0.
@@ -241,10 +241,7 @@ export class Healer {
     const owed = memory.owesValues;
     if (link.peer === undefined) await this.#resend(link, round);
     else for (const comparison of this.#comparisons) await comparison.compare(link.peer, round);
-    if (link.peer !== undefined) {
-      memory.measured(link.peer.aheadMs);
-      await memory.save();
-    }
+    if (link.peer !== undefined) await memory.save();
     if (owed) {
       // A value that the peer keeps refusing must not keep the round open.
       const latest = clock.monotonic() + BACKLOG_MS;
@@ -259,7 +256,6 @@ export class Healer {
    * Synchronizes values with a peer that does not support comparison queries, such as mosquitto.
    */
   async #resend(link: HealedLink, round: HealingRound): Promise<void> {
-    const { terms: { retains, relays } } = link;
     if (this.#refreshes) {
       if (this.subscriptions.refresh()) await this.#untilQuiet(link);
       this.subscriptions.refreshed();
@@ -276,9 +272,9 @@ export class Healer {
       if (rule.mayLeave(value) && pendingOn(source, topic)(value)) continue;
       this.copier.send(rule, value, true);
     }
-    if (!this.memory.owesValues || !retains) return;
+    if (!this.memory.owesValues || !link.terms.retains) return;
     // A peer that is no saguin stores only retained messages.
-    const wanted = (value: Message) => (value.retain || relays) && !this.conflicts.peerHas(value);
+    const wanted = (value: Message) => value.retain && !this.conflicts.peerHas(value);
     for (const comparison of this.#comparisons) await comparison.sendAll(round, wanted);
   }
 

@@ -27,8 +27,6 @@ interface HealingNote {
   /** For each outbound filter, a Unix time. Values that were published before it are not sent. */
   readonly starts: [filter: string, ms: number][];
   readonly handled: [channel: string, upTo: HandledUpTo][];
-  /** How far the remote broker's clock was ahead when the values were last compared, in ms. */
-  readonly aheadMs?: number;
   /** The address of the last connection. */
   readonly address?: string;
 }
@@ -37,9 +35,6 @@ interface HealingNote {
 export class HealingMemory {
   /** True if the bridge had been connected before this start. */
   hadMet = false;
-  /** How far the remote broker's clock was ahead before this start, in ms. */
-  formerAheadMs: number | undefined;
-  #aheadMs: number | undefined;
   readonly #note: PeerNote<HealingNote>;
   #address: string | undefined;
   #met = false;
@@ -55,14 +50,13 @@ export class HealingMemory {
   }
 
   /**
-   * @param ranBefore true if the bridge has run before, as shown by a stored read position. It is
-   *   needed because older releases stored nothing about the remote broker.
+   * @param ranBefore true if the bridge has run before, as shown by a stored read position. It
+   *   counts if there is no note about the remote broker.
    * @throws StorageFailure
    */
   async load(ranBefore: boolean): Promise<void> {
     const stored = await this.#note.read();
     this.hadMet = this.#met = stored?.met ?? ranBefore;
-    this.formerAheadMs = this.#aheadMs = stored?.aheadMs;
     this.#address = stored?.address;
     this.#owesValues = stored?.owesValues ?? false;
     this.#starts = new Map(stored?.starts);
@@ -90,13 +84,6 @@ export class HealingMemory {
   set owesValues(owes: boolean) {
     this.#dirty ||= owes !== this.#owesValues;
     this.#owesValues = owes;
-  }
-
-  /** Records the difference of the clocks. A change of less than a second is not worth a write. */
-  measured(aheadMs: number): void {
-    if (Math.abs(aheadMs - (this.#aheadMs ?? Infinity)) < 1_000) return;
-    this.#aheadMs = aheadMs;
-    this.#dirty = true;
   }
 
   /** Records the address of a new connection. Returns true if the last one may have had another. */
@@ -171,7 +158,6 @@ export class HealingMemory {
         owesValues: this.#owesValues,
         starts: [...this.#starts],
         handled: [...this.#handled],
-        aheadMs: this.#aheadMs,
         address: this.#address,
       });
       this.#failing = false;

@@ -126,6 +126,7 @@ export class PeerQueries {
     const id = this.#id = (this.#id + 1) % 256;
     const fitting = Math.min(LARGEST_PART_BYTES, this.deps.context.limits.maxMessageSize - 2);
     const partBytes = Math.max(SMALLEST_PART_BYTES, fitting);
+    // Without `past`, the last release would take this bridge for one that goes by times alone.
     const payload = deflatedJson({ ...query, ...this.#twoWayTerms(), past: true, id, partBytes });
     const message = { ...retainedText(COMPARISON_TOPIC, ""), payload };
     const sent = this.connection.packets.publish(

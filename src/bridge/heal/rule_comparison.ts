@@ -1,7 +1,6 @@
 import type { CopiedValue, TopicVersion, ValueVersion } from "../../broker/peers/comparison.ts";
 import { leavesValue, type ValueKind } from "../../broker/peers/values.ts";
 import type { BridgeRule } from "../../config/resolve/bridges.ts";
-import { systemClock } from "../../platform/time/clock.ts";
 import type { Message } from "../../storage/record.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import type { BridgeContext } from "../context.ts";
@@ -128,18 +127,14 @@ export class RuleComparison {
         : this.#mapping.map(theirs.topic);
       if (topic === undefined) continue;
       await round.room();
-      const { mine, here, there } = await this.#read(topic, theirs, peer, round);
+      const { mine, here, there } = await this.#read(topic, theirs, peer);
       if (mine === "changed") round.undecided();
       else if (this.#takes(theirs.topic, topic, here, there)) {
         if (this.#discardsOversized(topic, theirs.version!)) continue;
         fetched.push(theirs.topic);
       } else if (mine === undefined || !this.#gives(mine, theirs.kind, here, there)) continue;
       else if (round.isPending(mine)) round.undecided();
-      else {
-        // An older saguin knows a report that it no longer holds only by its unchanged id.
-        const renamed = theirs.past !== undefined || theirs.version !== undefined;
-        this.healing.copier.send(this.outbound!, mine, renamed);
-      }
+      else this.healing.copier.send(this.outbound!, mine, true);
       differs = true;
     }
     for (const batch of peer.batches(fetched)) await this.#fetch(batch, peer, round);
@@ -151,19 +146,13 @@ export class RuleComparison {
     topic: string,
     theirs: Pick<TopicVersion, "version" | "past">,
     { aheadMs }: PeerQueries,
-    round: HealingRound,
   ) {
-    const { deps, broker: { peers: { reports } }, copier, memory } = this.healing;
+    const { deps, broker: { peers: { reports } }, copier } = this.healing;
     const remembered = await reports.read(topic);
     const mine = await copier.read(topic);
     const value = mine === "changed" ? undefined : mine;
     const here = localSide(deps.settings.name, reports, remembered, value, aheadMs);
-    // An older saguin does not say that it has had a delivered value. Its own value then counts as
-    // the later one if it is so by the clocks of now, or by those from before this start.
-    const delivered = theirs.past === undefined && value?.bridge === "" &&
-      !systemClock.hasStamped(value.timestamp) && !round.isPending(value);
-    const leastMs = delivered ? Math.min(aheadMs, memory.formerAheadMs ?? aheadMs) : aheadMs;
-    return { mine, here, there: peerSide(theirs, leastMs) };
+    return { mine, here, there: peerSide(theirs, aheadMs) };
   }
 
   /** Returns true if the peer's value must overwrite the local one. `topic` is the local name. */
@@ -203,7 +192,7 @@ export class RuleComparison {
         // On an ordinary topic, a value without RETAIN would be delivered again and not stored.
         const retain = value.retain || value.payload === "";
         if (!leavesValue(broker.peers.values.kindOf(topic), { retain })) continue;
-        const { mine, here, there } = await this.#read(topic, value, peer, round);
+        const { mine, here, there } = await this.#read(topic, value, peer);
         if (deps.stopped) return;
         // A message that has arrived meanwhile may be newer than this value.
         if (mine === "changed" || !copier.fetching.delete(topic)) round.undecided();

@@ -48,13 +48,12 @@ export function localSide(
 }
 
 export function peerSide(
-  { version, past }: Pick<TopicVersion, "version" | "past">,
+  { version, past = [] }: Pick<TopicVersion, "version" | "past">,
   aheadMs: number,
 ): TopicSide {
   return {
     version,
-    // An older saguin tells no past, but it has had the value that it holds.
-    past: past ?? (version?.bridged ? [{ ...version, direct: true }] : []),
+    past,
     timed: version?.bridged === false ? { ...version, ms: version.ms - aheadMs } : version,
   };
 }

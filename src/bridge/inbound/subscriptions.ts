@@ -109,8 +109,8 @@ export class PeerSubscriptions {
   }
 
   readonly #qosOf = (filter: string): number => {
-    const { relays, maxQos } = this.#link!.terms;
-    return Math.min(relays ? 1 : maxQos, this.#limits.get(filter) ?? Infinity);
+    const { isSaguin, maxQos } = this.#link!.terms;
+    return Math.min(isSaguin ? 1 : maxQos, this.#limits.get(filter) ?? Infinity);
   };
 
   /** mosquitto keeps the old options of a subscription until the client unsubscribes. */
@@ -138,14 +138,13 @@ export class PeerSubscriptions {
       this.#filters.includes(filter) && (this.#foundSession || !this.feedsLog(filter))
     );
     if (this.#link === undefined || this.asking || filters.length === 0) return false;
-    const { connection, terms: { relays } } = this.#link;
+    const { connection } = this.#link;
     this.#refreshing = true;
     let packetId = LAST_PUBLISH_ID;
     for (const filter of filters.slice(0, 0xffff - packetId)) {
       this.#asked.set(++packetId, [filter]);
       this.#await(filter);
-      const again = relays ? "with deletions" : "values";
-      connection.send(subscribePacket(connection.level, packetId, [filter], this.#qosOf, again));
+      connection.send(subscribePacket(connection.level, packetId, [filter], this.#qosOf, true));
     }
     return true;
   }
@@ -225,7 +224,7 @@ export class PeerSubscriptions {
   /** Unsubscribing waits until new subscriptions are acknowledged, so that no message is missed. */
   #ask(): void {
     if (this.#link === undefined || this.asking) return;
-    const { connection, connection: { level }, terms: { relays, features } } = this.#link;
+    const { connection, connection: { level }, terms: { greets, isSaguin } } = this.#link;
     // Skip filters that a wider one covers, because some brokers deliver a message once for each
     // matching subscription.
     const wanted = this.#filters.filter((filter) =>
@@ -243,7 +242,7 @@ export class PeerSubscriptions {
     // A saguin session has one position in each channel. If its filters arrived one by one, the
     // position would move past the records of the later filters.
     const bytes = missing.reduce((sum, filter) => sum + utf8Length(filter) + 3, 0);
-    const together = relays && missing.length > 0 &&
+    const together = greets && missing.length > 0 &&
       bytes < connection.packets.maximumPacketSize / 2;
     const packets = together
       ? [missing]
@@ -262,14 +261,13 @@ export class PeerSubscriptions {
       }
       // Values that changed at QoS 0 during an outage arrive only as retained messages, unless the
       // two brokers compare them.
-      const again = !features.has("values") && filters.some((filter) => this.#limits.has(filter));
+      const again = !isSaguin && filters.some((filter) => this.#limits.has(filter));
       for (const filter of filters) {
         const isRepeated = again || level === 4 || !this.#held.has(filter);
         if (isRepeated) this.#await(filter);
         this.#settled.add(filter);
       }
-      const handling = again ? "values" : undefined;
-      connection.send(subscribePacket(level, packetId, filters, this.#qosOf, handling));
+      connection.send(subscribePacket(level, packetId, filters, this.#qosOf, again));
     }
   }
 

@@ -198,7 +198,7 @@ function sendsAlike(a: RuleShape, b: RuleShape): boolean {
 
 /**
  * Reconstructs a bridge's previous rules from the names of their stored read positions. This is
- * needed after an upgrade, because older saguin versions did not store the list of rules.
+ * needed for stored data that has no list of rules.
  */
 async function rulesWithPositions(
   bridge: string,

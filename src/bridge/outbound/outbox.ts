@@ -171,14 +171,14 @@ export class BridgeOutbox {
     this.#link = { connection, terms };
     this.#linkedAt = this.deps.context.clock.wall();
     const { deps, deps: { settings, context } } = this;
-    this.#longestBurst = terms.features.has("batch") ? BATCH_BURST : BURST;
-    deps.toSaguin = terms.relays;
+    this.#longestBurst = terms.isSaguin ? BATCH_BURST : BURST;
+    deps.toSaguin = terms.isSaguin;
     deps.window = terms.window;
-    deps.chained = terms.relays && settings.inflightPerTopic === 1;
+    deps.chained = terms.isSaguin && settings.inflightPerTopic === 1;
     // A peer with MQTT 3.1.1 cannot refuse one message and accept the next.
     const ordered = connection.level === 4 && settings.wholeWindow;
     deps.perTopic = ordered ? Infinity : settings.inflightPerTopic;
-    this.#order = terms.relays ? undefined : new AnswerOrder(
+    this.#order = terms.isSaguin ? undefined : new AnswerOrder(
       context.timers,
       SKIPPED_AFTER_MS[connection.level],
       (flights) => this.#skipped(flights),
@@ -419,11 +419,11 @@ export class BridgeOutbox {
       this.#alone = lane;
       return false;
     }
-    const { maxQos, relays } = this.#link!.terms;
+    const { maxQos, isSaguin } = this.#link!.terms;
     // Stored messages need at least QoS 1, because only acknowledgements advance the position. A
     // peer that detects duplicates by id does not need QoS 2.
     const wanted = Math.max(parcel.message.qos, lane.stored ? 1 : 0);
-    const qos = Math.min(wanted, maxQos, lane.maxQos ?? 2, relays ? 1 : 2) as QoS;
+    const qos = Math.min(wanted, maxQos, lane.maxQos ?? 2, isSaguin ? 1 : 2) as QoS;
     const packetId = qos === 0 ? 0 : qos === 1 ? this.#ids.forQos1() : this.#ids.forQos2();
     if (packetId === undefined) return false;
     lane.ready.shift();
@@ -496,14 +496,14 @@ export class BridgeOutbox {
       retain: message.retain && terms.retains,
       identifiers: [],
       labels: NO_HEADERS,
-      expiry: this.#expiryOf(parcel, terms.relays),
+      expiry: this.#expiryOf(parcel, terms.isSaguin),
     };
     const labels = bare
       ? undefined
-      : this.relays.labels(message, terms.features, this.#turnOf(flight));
+      : this.relays.labels(message, terms.isSaguin, this.#turnOf(flight));
     if (labels !== undefined) labels.step = parcel.step?.();
     const send = (labels: RelayLabels | undefined) =>
-      connection.publish(forAnotherBroker(delivery, terms.relays), labels, packetId, dup);
+      connection.publish(forAnotherBroker(delivery, terms.isSaguin), labels, packetId, dup);
     const isWhole = send(labels);
     parcel.hasStep = isWhole && labels?.step !== undefined;
     // A record that just fits the peer's limit matters more than its step, or the label of a Will.
@@ -525,8 +525,7 @@ export class BridgeOutbox {
 
   #turnOf(flight: Flight): SequenceNumbers | undefined {
     if (!flight.lane.chains(flight.parcel)) return undefined;
-    // An older saguin would need a commit for each change of topic, and might never catch up.
-    const crosses = flight.parcel.rank !== undefined && this.#link!.terms.features.has("chains");
+    const crosses = flight.parcel.rank !== undefined;
     const ahead = crosses ? unfinishedBefore(flight.parcel) : aheadOf(flight.parcel);
     const own = flight.parcel.turn = ++this.#lastTurn;
     flight.follows = ahead !== undefined;

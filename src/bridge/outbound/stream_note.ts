@@ -11,9 +11,9 @@ export interface StreamNote extends PeerStream {
   salvaged?: boolean | undefined;
   /** Set if the rule has lost its position, and may have left records below this offset unsent. */
   skippedBelow?: Offset | undefined;
-  /** The rule has read on from here without a seek. Version 0.4.0 does not write it. */
+  /** The rule has read on from here without a seek. */
   readonly start?: Offset | undefined;
-  /** Set to `top` while the rule has no true position. Version 0.4.0 keeps it, but moves `top` on. */
+  /** Set to `top` while the rule has no true position. Any other value says nothing. */
   readonly unplacedAt?: Offset | undefined;
   /** How many topics are held, and the first offset of any. Each also has a note of its own. */
   readonly held?: readonly [topics: number, from: Offset] | undefined;

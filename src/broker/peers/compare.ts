@@ -22,10 +22,8 @@ import {
   inflatedJson,
   MOST_BUCKETS,
   MOST_QUERY_TOPICS,
-  type PastReport,
   type TopicVersion,
   type TwoWayTerms,
-  type ValueVersion,
 } from "./comparison.ts";
 import type { TwoWayLinks } from "./two_way.ts";
 import type { KnownReports } from "./reports.ts";
@@ -46,8 +44,6 @@ const ANSWER_BYTES = 512 * 1024;
 const VERSION_BYTES = 100;
 const UNREAD_BYTES = 8 * 1024 * 1024;
 const SMALLEST_PART_BYTES = 64;
-/** By this much a bridge's next measurement of the clocks may differ from the one that it has told. */
-const MEASURING_ERROR_MS = 1_000;
 
 type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes"> & {
   readonly reports: KnownReports;
@@ -58,8 +54,6 @@ type AnswerBody = Omit<ComparisonAnswer, "now">;
 type NumberedQuery = ComparisonQuery & TwoWayTerms & {
   readonly id: number;
   readonly partBytes: number;
-  /** True if the bridge decides by the `past` of a topic, which an older saguin does not. */
-  readonly past?: boolean;
 };
 
 export async function compare(
@@ -75,11 +69,7 @@ export async function compare(
   const link = twoWay.of(request.session.clientId);
   if (link?.link === request.link) link.aheadMs = asked.aheadMs ?? link.aheadMs;
   await values.deletions.start();
-  const olderAheadMs = asked.past ? undefined : link?.aheadMs;
-  const body = await new Comparison(deps, values, request.session, olderAheadMs).answer(
-    asked,
-    request,
-  )
+  const body = await new Comparison(deps, values, request.session).answer(asked, request)
     .catch((error) => {
       if (error instanceof StorageFailure) return { error: "its storage cannot be read" };
       throw error;
@@ -123,12 +113,10 @@ function isValid(asked: ComparisonQuery): boolean {
 
 /** The answer covers only the values that the ACL lets the bridge see. */
 class Comparison {
-  /** @param olderAheadMs how far this clock is ahead, if an older saguin asks for a two-way rule */
   constructor(
     private readonly deps: ComparisonDependencies,
     private readonly values: TopicValues,
     private readonly session: Session,
-    private readonly olderAheadMs: number | undefined,
   ) {}
 
   answer(asked: ComparisonQuery, request: ControlRequest): Promise<AnswerBody> {
@@ -226,20 +214,9 @@ class Comparison {
     const { reports } = this.deps;
     const had = reports.past(await reports.read(topic), value, this.session.clientId);
     const past = this.#mayRead(topic) ? had : had.filter(({ direct }) => direct);
-    const version = value && this.#versionOf(value, past);
+    const version = value &&
+      { ...reports.versionOf(value, this.#isOwn(value)), bytes: value.payload.length };
     return { topic, kind: this.values.kindOf(topic), version, past };
-  }
-
-  #versionOf(value: Message, past: readonly PastReport[]): ValueVersion {
-    const version = this.deps.reports.versionOf(value, this.#isOwn(value));
-    let { ms } = version;
-    // An older bridge goes by times alone, so a value must not look older than one that it replaced.
-    const replaced = past.find(({ direct, gone }) => direct && !gone);
-    if (this.olderAheadMs !== undefined && replaced !== undefined && !version.bridged) {
-      const replacedMs = replaced.ms + this.olderAheadMs;
-      if (ms < replacedMs) ms = replacedMs + MEASURING_ERROR_MS;
-    }
-    return { ...version, ms, bytes: value.payload.length };
   }
 
   #isOwn(value: Message): boolean {

@@ -59,7 +59,7 @@ export interface Report {
   readonly hash: string;
   /** Unix time in ms at which the first broker received the value. */
   readonly ms: number;
-  /** The part of the message id that a copy keeps. An older saguin does not give it. */
+  /** The part of the message id that a copy keeps. */
   readonly id?: string;
 }
 
@@ -76,7 +76,7 @@ export interface PastReport extends Report {
 export interface ValueVersion extends Report {
   /**
    * The value is newer than every report that its broker has stamped up to this time. It is given
-   * only for a value that this broker received first, and not by an older saguin.
+   * only for a value that this broker received first.
    */
   readonly after?: number;
   /** True if this stored value arrived over the same bridge that is now querying it. */
@@ -93,7 +93,7 @@ export interface TopicVersion {
    */
   readonly kind: ValueKind;
   readonly version?: ValueVersion;
-  /** An older saguin does not give it. */
+  /** Absent if the topic is hidden. */
   readonly past?: readonly PastReport[];
 }
 
@@ -115,7 +115,7 @@ export interface ComparisonAnswer {
   readonly now: number;
   readonly error?: string;
   readonly verdicts?: readonly StreamVerdict[];
-  /** When its clock went back. It answers a `look` without topics, but not from an older saguin. */
+  /** When its clock went back. It answers a `look` without topics. */
   readonly setbacks?: readonly Setback[];
   readonly sums?: readonly number[];
   /** The number of values in `sums`. */
@@ -131,7 +131,7 @@ export function payloadHash(payload: Uint8Array): string {
   return createHash("sha256").update(payload).digest("base64url").slice(0, 10);
 }
 
-/** A step of the clock changes a report's time, and a copy by an older saguin changes its id. */
+/** A step of the clock changes a report's time, and another maker's broker may give it no id. */
 export function isSameReport(a: Report, b: Report): boolean {
   return a.hash === b.hash && (a.ms === b.ms || (Boolean(a.id) && a.id === b.id));
 }

@@ -1,14 +1,17 @@
 /**
  * Negotiates the extensions that two saguin brokers use on a bridge connection. The bridge lists
  * its extensions in a User Property of CONNECT. The broker answers in CONNACK with the listed
- * extensions that it also knows. An older saguin ignores the property, so no extension is used.
+ * extensions that it also knows. A peer that lacks one of those below is treated as another maker's
+ * broker, and a listed extension that this broker does not know is ignored.
  */
 import type { Headers } from "../../storage/record.ts";
 
-const FEATURES_HEADER = "bridge-features";
+export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
+
+const FEATURES_NAME = "bridge-features";
 
 /**
- * The bridge protocol extensions that this broker supports.
+ * The extensions that a peer needs in order to count as a saguin.
  * - `batch`: messages are sent in compressed batches with compact properties.
  * - `chains`: messages that name a predecessor on another topic can share its commit.
  * - `health`: the bridge reports its version, its backlog and its broker's problems.
@@ -18,29 +21,18 @@ const FEATURES_HEADER = "bridge-features";
  *   also carries its position in that channel.
  * - `wills`: a Will is labelled as one.
  */
-const KNOWN_FEATURES = [
-  "batch",
-  "values",
-  "received",
-  "progress",
-  "chains",
-  "wills",
-  "health",
-] as const;
+const FEATURES = ["batch", "values", "received", "progress", "chains", "wills", "health"];
 
-type BridgeFeature = (typeof KNOWN_FEATURES)[number];
-export type BridgeFeatures = ReadonlySet<BridgeFeature>;
+export const FEATURES_HEADER = [FEATURES_NAME, FEATURES.join(",")] as const;
 
-const NO_FEATURES: BridgeFeatures = new Set();
-
-export function featuresHeader(
-  features: Iterable<BridgeFeature> = KNOWN_FEATURES,
-): Headers[number] {
-  return [FEATURES_HEADER, [...features].join(",")];
+/** Returns true if the peer calls itself a saguin, whatever extensions it has. */
+export function greets(userProperties: Headers = []): boolean {
+  const [name, value] = BRIDGE_GREETING;
+  return userProperties.some((each) => each[0] === name && each[1] === value);
 }
 
-export function featuresIn(userProperties: Headers = []): BridgeFeatures {
-  const listed = userProperties.find(([name]) => name === FEATURES_HEADER)?.[1].split(",");
-  if (listed === undefined) return NO_FEATURES;
-  return new Set(KNOWN_FEATURES.filter((feature) => listed.includes(feature)));
+export function isSaguin(userProperties: Headers = []): boolean {
+  if (!greets(userProperties)) return false;
+  const listed = userProperties.find(([name]) => name === FEATURES_NAME)?.[1].split(",") ?? [];
+  return FEATURES.every((feature) => listed.includes(feature));
 }

@@ -13,7 +13,8 @@ import { RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
  * not treat it as valid. So an expired message is sent with its expiry time in the User Property
  * `saguin-expires`.
  * @param saguin true if the receiver is a saguin broker. It affects only the Message Expiry
- *   Interval of an expired message. If true, the interval is 0, which older saguin versions need.
+ *   Interval of an expired message. If true, the interval is 0, which also shows the expiry
+ *   of a message without labels.
  *   If false, the interval is left out, because mosquitto reads 0 as "never expires".
  */
 export function forAnotherBroker<M extends BorrowedMessage>(

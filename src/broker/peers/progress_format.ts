@@ -41,12 +41,11 @@ export function impliedVersion(anchor: VersionAnchor | undefined, offset: Offset
     : anchor.version + offset + 1 - anchor.from;
 }
 
-/** The optional fields of a claim, a verdict and a note are unknown to version 0.4.0. */
 export interface StreamClaim {
   readonly id: string;
   /** Stands for the rule and the channel, so that a sender that has lost `id` can find it again. */
   readonly name?: string;
-  /** True if the sender understands the `from` of a report. */
+  /** Always true. The last release gives a report its `from` only then. */
   readonly implies?: boolean;
   /** True if the sender has lost its position, and only asks for `found`. */
   readonly resumes?: boolean;
@@ -58,7 +57,7 @@ export interface StreamClaim {
   readonly owed?: readonly (readonly [key: string, from: Offset])[];
   /**
    * Only a seek sends records below this offset, and none has asked for those from it on. It is absent if
-   * `settled` ends there, and up to version 0.6.0.
+   * `settled` ends there.
    */
   readonly replayBelow?: Offset;
   /** No offset from here on was acknowledged. */

@@ -260,7 +260,7 @@ export class StreamLink {
     // A repeat is answered without a commit, but an earlier commit may have it.
     const needed = commit ? Math.min(commit.before + 1, commit.after) : provider.durable;
     if (known >= needed && known <= provider.durable) return;
-    this.#report(provider, telling.awaited === 0 && this.claim.implies === true);
+    this.#report(provider, telling.awaited === 0);
   }
 
   #report({ index, durable }: ProviderProgress, implies: boolean): void {

@@ -25,7 +25,7 @@ import { newestRecords } from "../../storage/paging/newest_records.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import type { BridgeFeatures } from "./features.ts";
+import { BRIDGE_GREETING, FEATURES_HEADER } from "./features.ts";
 import type { ArrivedRecord } from "./progress.ts";
 import type { StreamStep } from "./progress_format.ts";
 import type { Receipts } from "./receipts.ts";
@@ -38,8 +38,6 @@ import { digest } from "../publishing/messages.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
 import { firstReceivedMs, RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
 import { isWill, WILL_LABEL } from "../will_flag.ts";
-
-export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 
 const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
@@ -120,7 +118,7 @@ export interface RelayLabels {
   readonly turn: SequenceNumbers | undefined;
   readonly receivedMs: number | undefined;
   step?: StreamStep;
-  /** True for a Will, if the receiver has the extension `wills`. */
+  /** True for a Will, if the receiver is a saguin. */
   readonly will: boolean;
 }
 
@@ -181,7 +179,7 @@ export class Relays {
   }
 
   get greeting(): Headers {
-    return [BRIDGE_GREETING, [NAME_HEADER, this.#name]];
+    return [BRIDGE_GREETING, [NAME_HEADER, this.#name], FEATURES_HEADER];
   }
 
   /**
@@ -193,15 +191,15 @@ export class Relays {
   }
 
   /** The labels replace the usual `saguin-*` User Properties. */
-  labels(message: BorrowedMessage, features: BridgeFeatures, turn?: SequenceNumbers): RelayLabels {
+  labels(message: BorrowedMessage, toSaguin: boolean, turn?: SequenceNumbers): RelayLabels {
     const { messageId, headers, timestamp, qos } = message;
     const before = trailOf(message.bridge);
     const trail = before === "" ? this.#name : `${before},${this.#name}`.slice(-LONGEST_TRAIL);
     const id = messageId === "" || headers.some(isId) ? undefined : messageId;
-    const timed = features.has("received") && timestamp !== 0n &&
+    const timed = toSaguin && timestamp !== 0n &&
       timeIn(headers, RECEIVED_HEADER) === undefined;
     const receivedMs = timed ? firstReceivedMs(message) : undefined;
-    return { id, qos, trail, turn, receivedMs, will: isWill(message) && features.has("wills") };
+    return { id, qos, trail, turn, receivedMs, will: isWill(message) && toSaguin };
   }
 
   /** Returns true if a bridged message has already passed through this broker. */
@@ -353,11 +351,6 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
       ? timeIn(userProperties!, EXPIRES_HEADER)
       : undefined,
   };
-}
-
-export function greets(userProperties: Headers = []): boolean {
-  const [name, value] = BRIDGE_GREETING;
-  return userProperties.some((each) => each[0] === name && each[1] === value);
 }
 
 /** Returns the Unix time in ms at which a broker generated the message id, if one did. */

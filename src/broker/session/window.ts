@@ -268,8 +268,8 @@ export class Window {
 
   /**
    * Like `nextId`, for a message that is sent before it has an offset. Some receivers take a resend for
-   * a repeat if they have recently had its identifier with the same content, as the bridges of 0.5.0
-   * do. So these identifiers go in turn, and keep away from those that the offsets near `logEnd` give.
+   * a repeat if they have recently had its identifier with the same content. So these identifiers go
+   * in turn, and keep away from those that the offsets near `logEnd` give.
    *
    * Nothing is stored about them. The clock chooses the first, so that a restart begins elsewhere.
    */

@@ -1,10 +1,10 @@
 import { setsValue } from "../../broker/destination.ts";
-import { type BridgeFeatures, featuresHeader, featuresIn } from "../../broker/peers/features.ts";
+import { isSaguin } from "../../broker/peers/features.ts";
 import { HEALTH_TOPIC } from "../../broker/peers/gateways/health_format.ts";
 import { forAnotherBroker } from "../../broker/peers/origin_times.ts";
 import type { Peers } from "../../broker/peers/peers.ts";
 import { placeLabel, REPLACED_LABEL } from "../../broker/peers/places.ts";
-import { greets, labelled } from "../../broker/peers/relays.ts";
+import { labelled } from "../../broker/peers/relays.ts";
 import { isExpired, isOnlyForNow } from "../../broker/session/delivery.ts";
 import type { BorrowedDelivery, ClientLink } from "../../broker/session/link.ts";
 import type { Session } from "../../broker/session/session.ts";
@@ -21,39 +21,35 @@ import { storageLabel } from "./storage_label.ts";
 /** Gives the bridge of another saguin its dialect, and every other client plain MQTT. */
 export function dialectsOf(peers: Peers): DialectOf {
   return ({ userProperties }, clientId, output) =>
-    greets(userProperties)
-      ? new PeerDialect(peers, clientId, featuresIn(userProperties), output)
-      : PLAIN_MQTT;
+    isSaguin(userProperties) ? new PeerDialect(peers, clientId, output) : PLAIN_MQTT;
 }
 
-/** The connection of another saguin's bridge: it gets labelled messages, and may use batches. */
+/** The connection of another saguin's bridge: it gets labelled messages, and uses batches. */
 class PeerDialect implements Dialect {
   readonly greeting: Headers;
-  readonly nested: BatchReader | undefined;
+  readonly nested: BatchReader;
   readonly explain = storageLabel;
-  readonly #batch: BatchWriter | undefined;
+  readonly #batch: BatchWriter;
   readonly #since: Nanoseconds;
 
   constructor(
     private readonly peers: Peers,
     private readonly clientId: string,
-    private readonly features: BridgeFeatures,
     output: OutputQueue,
   ) {
     const { relays, context: { clock, limits } } = peers;
     this.#since = clock.wall();
-    this.greeting = [...relays.greeting, ...features.size === 0 ? [] : [featuresHeader(features)]];
-    if (!features.has("batch")) return;
+    this.greeting = relays.greeting;
     this.nested = new BatchReader(false, limits.maxMessageSize);
     this.#batch = new BatchWriter(output.packets, () => output.schedule());
   }
 
   deliver(wire: Wire, delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
     const { message } = delivery;
-    const labels = this.peers.relays.labels(message, this.features);
-    const place = this.features.has("values") && this.#placeLabel(delivery, packetId);
+    const labels = this.peers.relays.labels(message, true);
+    const place = this.#placeLabel(delivery, packetId);
     delivery = this.#forPeer(delivery, place);
-    if (this.#batch?.add(delivery, labels, packetId, dup)) return true;
+    if (this.#batch.add(delivery, labels, packetId, dup)) return true;
     if (wire.writePublish(labelled(delivery, labels), packetId, dup)) return true;
     // A Will that just fits the bridge's limit matters more than its label.
     return labels.will &&
@@ -61,31 +57,30 @@ class PeerDialect implements Dialect {
   }
 
   asSent(delivery: BorrowedDelivery): BorrowedDelivery {
-    const labels = this.peers.relays.labels(delivery.message, this.features);
-    const place = this.features.has("values") && placeLabel(this.peers.routes, delivery);
+    const labels = this.peers.relays.labels(delivery.message, true);
+    const place = placeLabel(this.peers.routes, delivery);
     return labelled(this.#forPeer(delivery, place), { ...labels, will: false });
   }
 
   connected(session: Session, link: ClientLink): void {
-    this.peers.gateways.connected(session, link, this.features);
-    // Without the sender's claims, a seek could not be told from a resend.
-    if (this.features.has("progress")) this.peers.resends.connected(session, link);
+    this.peers.gateways.connected(session, link);
+    this.peers.resends.connected(session, link);
   }
 
   /** A report needs no permission, because it changes only its sender's row in the list of gateways. */
   consumes({ topic, qos, payload }: PublishPacket): boolean {
-    if (qos !== 0 || topic !== HEALTH_TOPIC || !this.features.has("health")) return false;
+    if (qos !== 0 || topic !== HEALTH_TOPIC) return false;
     this.peers.gateways.reported(this.clientId, payload);
     return true;
   }
 
   received(packet: PublishPacket): PublishPacket {
-    return this.features.has("wills") ? withWillFlag(packet) : packet;
+    return withWillFlag(packet);
   }
 
   #forPeer(
     delivery: BorrowedDelivery,
-    place: Headers[number] | undefined | false,
+    place: Headers[number] | undefined,
   ): BorrowedDelivery {
     const { message } = delivery;
     if (isOnlyForNow(message)) {

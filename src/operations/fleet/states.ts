@@ -38,7 +38,7 @@ export function troubleOf({ note }: KnownGateway, duplicates: ReadonlySet<string
   if (note.state !== "connected") return "down";
   if (note.health?.waiting) return "behind";
   if (note.health?.problems) return "problems";
-  return !note.reports || versionNumber(note.version) < OWN_VERSION ? "old" : null;
+  return versionNumber(note.version) < OWN_VERSION ? "old" : null;
 }
 
 export function gatewayStateOf({ note }: KnownGateway, trouble: GatewayTrouble): GatewayState {

@@ -73,12 +73,15 @@ export const HELD_TOPIC = noteKind({
 export const HEALING = noteKind({
   store: BRIDGE_NOTES,
   topics: /^[^/]+\/[^/]+\/[^/]*\/healing$/,
-  shape: fields({
-    met: flag,
-    owesValues: flag,
-    starts: listOf(tuple(text, figure)),
-    handled: listOf(tuple(text, fields({ offset: figure, firstMs: figure, lastMs: figure }))),
-  }, { aheadMs: figure, address: text }),
+  shape: fields(
+    {
+      met: flag,
+      owesValues: flag,
+      starts: listOf(tuple(text, figure)),
+      handled: listOf(tuple(text, fields({ offset: figure, firstMs: figure, lastMs: figure }))),
+    },
+    { address: text },
+  ),
   guards: "unsent",
   effect: "the bridge sends its values again",
 });
@@ -104,18 +107,21 @@ const moreOfPeerStream = {
 export const SENT_STREAM = noteKind({
   store: BRIDGE_NOTES,
   topics: /^bridge%3A[^/]*\/[^/]+\/sent$/,
-  shape: fields({ ...peerStream, deleted: count }, {
-    ...moreOfPeerStream,
-    unknownBelow: count,
-    salvaged: flag,
-    skippedBelow: count,
-    start: count,
-    unplacedAt: count,
-    replay: tuple(count, count),
-    soughtBelow: count,
-    held: tuple(count, count),
-    former: listOf(fields(peerStream, moreOfPeerStream)),
-  }),
+  shape: fields(
+    { ...peerStream, deleted: count },
+    {
+      ...moreOfPeerStream,
+      unknownBelow: count,
+      salvaged: flag,
+      skippedBelow: count,
+      start: count,
+      unplacedAt: count,
+      replay: tuple(count, count),
+      soughtBelow: count,
+      held: tuple(count, count),
+      former: listOf(fields(peerStream, moreOfPeerStream)),
+    },
+  ),
   problem: "by_owner",
   effect:
     "the bridge cannot tell whether its peer has lost earlier records; if the peer was restored, " +
@@ -196,12 +202,10 @@ export const PEER_FILTERS = noteKind({
 export const STREAM_PROGRESS = noteKind({
   store: "$bridge/progress",
   topics: /^(?!salvage$|fingerprints\/)/,
-  shape: fields({
-    provider: text,
-    version: count,
-    has: ranges,
-    owed: mapOf(tuple(integer, integer)),
-  }, { name: text, witness: tuple(count, text), recent: text }),
+  shape: fields(
+    { provider: text, version: count, has: ranges, owed: mapOf(tuple(integer, integer)) },
+    { name: text, witness: tuple(count, text), recent: text },
+  ),
   effect: "the sending bridge may take its records for lost, and resend or report them",
 });
 
@@ -253,13 +257,13 @@ export function gatewayTopicOf({ clientId }: { readonly clientId: string }): str
 }
 
 const gatewayFields = fields(
-  { clientId: text, user: text, reports: flag, state: oneOf("connected", "down", "missed") },
+  { clientId: text, user: text, state: oneOf("connected", "down", "missed") },
   {
     version: text,
-    health: fields({ waiting: count, ageMs: figure, problems: count }, {
-      findings: listOf(tuple(text, text)),
-      omitted: count,
-    }),
+    health: fields(
+      { waiting: count, ageMs: figure, problems: count },
+      { findings: listOf(tuple(text, text)), omitted: count },
+    ),
   },
 );
 

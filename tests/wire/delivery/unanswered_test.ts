@@ -16,6 +16,7 @@ import { openDatabase } from "../../support/database.ts";
 import { House, type HouseOptions } from "../../support/house.ts";
 import { encodePublish } from "../../support/mqtt_bytes.ts";
 import { ConnectionEnded, type WireClient } from "../../support/wire.ts";
+import { GREETING } from "../../bridge/greeting.ts";
 
 const WILL = { will: { topic: "gone", payload: "meter" } };
 const READING = { topic: "log/a", payload: "1", qos: 1, packetId: 1 };
@@ -97,11 +98,10 @@ Deno.test("D8.50 D8.51 what cannot be stored gets no answer, the rest goes on, a
   await nothingMore(watcher);
 });
 
-Deno.test("D8.50 clean sessions, the bridges of every saguin, max_bytes and a table's own refusal keep their codes", async () => {
+Deno.test("D8.50 clean sessions, a saguin's bridge, max_bytes and a table's own refusal keep their codes", async () => {
   await using house = await open();
   using clean = await house.client({ clientId: "clean" });
-  // The first releases send no list of features.
-  const properties = { userProperties: [["bridge", "saguin"]] };
+  const properties = { userProperties: GREETING };
   using bridge = (await durable(house, "bridge", { properties })).client;
   using meter = (await durable(house, "meter")).client;
   for (const [client, fault] of [[clean, "disk"], [bridge, "disk"], [meter, "full"]] as const) {

@@ -9,7 +9,6 @@ import type { Context } from "../../context.ts";
 import type { OptionalSpace } from "../../publishing/optional_space.ts";
 import type { ClientLink } from "../../session/link.ts";
 import type { Session } from "../../session/session.ts";
-import type { BridgeFeatures } from "../features.ts";
 import type { StreamClaim } from "../progress_format.ts";
 import { DuplicateSigns } from "./duplicates.ts";
 import { decodeHealth } from "./health_format.ts";
@@ -69,22 +68,17 @@ export class Gateways {
     return toMilliseconds(ageOf(since, this.context.clock.wall()));
   }
 
-  connected({ clientId, user }: Session, link: ClientLink, features: BridgeFeatures): void {
-    const reports = features.has("health");
+  connected({ clientId, user }: Session, link: ClientLink): void {
     let gateway = this.#byId.get(clientId);
     if (gateway === undefined) {
       if (!memory.admits(HOLDER, GATEWAY_BYTES, "client", clientId)) return;
-      const note = { clientId, user, reports, state: "connected" as const };
+      const note = { clientId, user, state: "connected" as const };
       this.#add(gateway = { note, since: this.context.clock.wall(), isStored: false });
     }
     const { note } = gateway;
     // The last report stays, because a gateway on a bad link does not report on every connection.
-    if (!reports || !note.reports || note.user !== user) {
-      note.version = reports ? undefined : releaseWith(features);
-      note.health = undefined;
-    }
+    if (note.user !== user) note.version = note.health = undefined;
     note.user = user;
-    note.reports = reports;
     gateway.link = link;
     this.#enter(gateway, "connected");
   }
@@ -225,9 +219,4 @@ export class Gateways {
       else if (this.#byId.get(clientId) === gateway) this.#byId.delete(clientId);
     }
   }
-}
-
-/** A release that sends no reports is known by its extensions. */
-function releaseWith(features: BridgeFeatures): string {
-  return features.has("wills") ? "0.5.0" : features.has("progress") ? "0.4.0" : "0.3.0 or older";
 }

@@ -21,7 +21,7 @@ export interface HealthReport {
   readonly problems: number;
   /** How often since the last report the peer has said that another connection took the session. */
   readonly takeovers: number;
-  /** The `problems`, and the warnings that mean lost data or jobs that nobody does. 0.6.0 has none. */
+  /** The `problems`, and the warnings that mean lost data or jobs that nobody does. */
   readonly findings?: readonly GatewayFinding[];
   /** How many more findings did not fit. */
   readonly omitted?: number;
