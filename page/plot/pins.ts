@@ -17,9 +17,9 @@ import { describeValues } from "./value_form.ts";
 let unstored: string[] = [];
 
 function storedPins(): string[] {
-  // Several brokers may share an origin. Earlier versions stored pins without the path.
-  const stored = storage()?.getItem(`pins${PAGE_PATH}`) ?? storage()?.getItem("pins");
-  return withChoices(stored?.split("\n").filter(Boolean) ?? unstored);
+  // Several brokers may share an origin.
+  const stored = storage()?.getItem(`pins${PAGE_PATH}`);
+  return stored?.split("\n").filter(Boolean) ?? unstored;
 }
 
 function storePins(pins: readonly string[], done: string): void {
@@ -33,32 +33,6 @@ function storePins(pins: readonly string[], done: string): void {
 function readPin(pin: string) {
   const query = new URLSearchParams(pin.slice(pin.indexOf("?") + 1));
   return { plot: plotIn(query), ...labelsIn(query) };
-}
-
-/**
- * Earlier versions did not mark a kind that was picked by hand. But a guess has no `figure`, and is the
- * same for pins that are otherwise equal.
- */
-function withChoices(pins: readonly string[]): string[] {
-  const all = pins.map(readPin).map(({ plot, ...labels }) => (
-    { plot, labels, subject: linkTo({ ...plot, sources: plot.sources.map(withoutKind) }) }
-  ));
-  return all.map(({ plot, labels, subject }, n) => {
-    const alike = all.filter((other) => other.subject === subject);
-    const sources = plot.sources.map((source, i): PlotSource => {
-      const differs = alike.some(({ plot: { sources } }) =>
-        !sources[i].chosen && sources[i].kind && sources[i].kind !== source.kind
-      );
-      const isChosen = source.kind && !source.chosen && (source.figure || differs);
-      return isChosen ? { ...source, chosen: "1" } : source;
-    });
-    const isSame = sources.every((source, i) => source === plot.sources[i]);
-    return isSame ? pins[n] : linkTo({ ...plot, sources }, labels);
-  });
-}
-
-function withoutKind(source: PlotSource): PlotSource {
-  return { ...source, kind: undefined, figure: undefined, chosen: undefined };
 }
 
 function editPin(pin: string): void {
@@ -173,7 +147,7 @@ function showLink(pins: readonly string[]): void {
 /** Draws the browser's own pins, or those of a link that was opened. */
 export function pinnedPlots(): Content {
   const linked = place().query.getAll("pin").map((pin) => `#${pin.replaceAll("\n", "")}`);
-  const pins = linked.length > 0 ? withChoices([...new Set(linked)]) : storedPins();
+  const pins = linked.length > 0 ? [...new Set(linked)] : storedPins();
   const keep = () => {
     storePins([...storedPins(), ...linked], "The plots are pinned.");
     setQuery({ pin: undefined });
@@ -182,8 +156,12 @@ export function pinnedPlots(): Content {
     h("button.plain", { "aria-label": label, title: label, onclick }, sign);
   const buttons = (pin: string, i: number) =>
     linked.length === 0 && [
-      i > 0 && button("Move forward", "‹", () =>
-        storePins(pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved.")),
+      i > 0 &&
+      button(
+        "Move forward",
+        "‹",
+        () => storePins(pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved."),
+      ),
       button("Name and unit", "✎", () => describePin(pin)),
       button("Unpin", "×", () => storePins(pins.toSpliced(i, 1), "The plot was unpinned.")),
     ];

@@ -7,7 +7,6 @@ import { queuesAndChannels, withoutDevices } from "../devices/without_devices.ts
 import { type Content, h } from "../dom.ts";
 import { pinnedPlots } from "../plot/pins.ts";
 import { place } from "../state.ts";
-import { brokerView } from "./broker.ts";
 import { alertsOfOverview, needsAttention, rulesOfOverview } from "./problems.ts";
 
 /** devices.css puts a column beside the list on a wider screen. */
@@ -51,7 +50,5 @@ export function overviewView(): Content {
     ),
     !arePinsWanted && pinnedPlots(),
     (isEmpty || oneColumn.matches) && whatHappened(body),
-    // A bookmark from 0.8.0 or before can ask for the broker's charts here.
-    place().query.has("hours") && brokerView(),
   ];
 }

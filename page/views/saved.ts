@@ -17,8 +17,7 @@ import {
 import { bytes, some } from "../figures.ts";
 import { feed, state } from "../state.ts";
 import { badge, section, waiting } from "../table.ts";
-import { receiversSection } from "./alert_receivers.ts";
-import { otherRules, savedRules } from "./alert_rules.ts";
+import { savedRules } from "./alert_rules.ts";
 import { entryButton, entryLine, foldedIfLong, itemList, tableLink } from "./entries.ts";
 import { missingFile } from "./missing_file.ts";
 import { savedDevices } from "./saved_devices.ts";
@@ -174,12 +173,7 @@ function removedTables(): Content {
   return !!items?.length && itemList("removed-tables", "Removed tables", items, "");
 }
 
-/** Earlier releases had the rules and receivers here, so their links and docs lead here. */
 export function savedView(): Content {
-  return [savedLists(), otherRules(), receiversSection()];
-}
-
-function savedLists(): Content {
   if (!state.me.edits_file) return howToGetSave();
   if (!maySave()) return closedView("Saved tables and alerts", DELETING);
   const answer = savedFeed();

@@ -39,7 +39,7 @@ export async function walkToAlerts(t: Deno.TestContext, names: readonly string[]
     browser.screenshot(`${SHOTS}alert-${name.replace(/\W+/g, "-")}.png`);
 
   await t.step("the page's lines for a phone are pasted, and take a test", async () => {
-    await browser.open({ url: `${url}#saved`, user: operator.userName, ...operator });
+    await browser.open({ url: `${url}#alerts`, user: operator.userName, ...operator });
     await browser.until("#alert-receivers", "No webhook, bridge or subscriber[^]*a full disk");
     await shot("phone");
     const lines = await browser.text("#alert-receivers pre");

@@ -154,7 +154,7 @@ export async function playScenes(t: Deno.TestContext, names: readonly string[]):
   await using browser = Browser.start();
   const url = `http://127.0.0.1:${hour.page}/`;
   const phone = { user: operator.userName, ...operator, width: 375, height: 600 };
-  await browser.open({ url: `${url}#saved`, ...phone });
+  await browser.open({ url: `${url}#alerts`, ...phone });
   const lines = await browser.until("#alert-receivers pre", "https://ntfy.sh");
   hour.edit((text) => text + lines.replace("https://ntfy.sh", `http://127.0.0.1:${receiver.port}`));
   assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);

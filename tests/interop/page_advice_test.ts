@@ -47,7 +47,7 @@ Deno.test("imports into new tables share a line, and each alert stands once with
   await browser.until("#alerts .good", "^Now: .* is deleting the rows of table power");
 });
 
-Deno.test("the addresses of earlier releases open every alert of the broker, and the rules", async () => {
+Deno.test("the page shows every alert of the broker, and the rules", async () => {
   const bridge = (n: number) =>
     `b${n}: {peer: "tcp://127.0.0.1:${down}", client_id: b${n}, topics: [{direction: in, filter: x, topic: y}]}`;
   const down = freePort();
@@ -71,6 +71,6 @@ Deno.test("the addresses of earlier releases open every alert of the broker, and
   await browser.until("#alerts ul", "(Bridge b[^]*Mute[^]*){2}");
   const [text] = await browser.texts("main");
   assert.deepEqual(text.match(/(?<=Bridge b)\d/g)!.sort().join(""), "01234");
-  await browser.go(`${url}#saved`);
+  await browser.go(`${url}#alerts`);
   await browser.until("main", "Rules[^]*When leak");
 });

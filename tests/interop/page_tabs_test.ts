@@ -87,8 +87,8 @@ Deno.test("five tabs lead to every view", async (t) => {
       await browser.go(url + address);
       await shows(address);
     }
-    await browser.go(`${url}#overview?hours=6`);
-    await browser.until("main", "Needs attention[^]*Publishes per second");
+    await browser.go(`${url}#broker?hours=6`);
+    await browser.until("main", "Publishes per second");
     await browser.until(".ranges [aria-pressed=true]", "^6 h$");
   });
 

@@ -177,10 +177,10 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
         ...{ topic: "cold/freezer", field: 'probe["1.t"]', unit: "°C" },
         plausible: ["-60", "none"],
       });
-      assert.deepEqual([rules.at(-1).rule.silent_for, rules.at(-1).rule.value], [
-        "6h",
-        "probe_1_t",
-      ]);
+      assert.deepEqual(
+        [rules.at(-1).rule.silent_for, rules.at(-1).rule.value],
+        ["6h", "probe_1_t"],
+      );
       await browser.click("#add-alert");
       await browser.choose("dialog [name=condition]", "outside");
       await fill({ below: "-25", limit: "-12" });
@@ -334,10 +334,10 @@ Deno.test("the pencil at a plot describes its value", async (t) => {
       }
     };
     await send("meters/a", { v: 3.5 }, { v: 9.5 }, { v: 4.5 });
-    const old = ["kind=measurement", "kind=sum", "kind=measurement&from=-1h"]
+    const pins = ["kind=measurement&chosen=1", "kind=sum&chosen=1", "kind=measurement&from=-1h"]
       .map((rest) => `#tables?table=meters&field=v&${rest}`);
     await browser.evaluate(
-      `localStorage.clear(); localStorage.setItem("pins", ${JSON.stringify(old.join("\n"))})`,
+      `localStorage.clear(); localStorage.setItem("pins", ${JSON.stringify(pins.join("\n"))})`,
     );
     await open("tables", { table: "meters", field: "v", kind: "sum", from: "-24h" });
     await browser.click("#plot:has([data-kind=sum]) :text-is('Pin')");
