@@ -132,6 +132,7 @@ Deno.test("D18.24 a value that has expired at one side comes back without a seco
     ingest,
     channels: `state: {type: latest, retention_period: ${period}}`,
     broker: `retained: {retention_period: ${period}}`,
+    delayDeletions: false,
   });
   await using centre = await BridgeSite.start(plan("none"));
   using link = new BadLink(centre);

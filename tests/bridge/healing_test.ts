@@ -145,7 +145,7 @@ Deno.test("a reload adds, widens and removes bridges, and a rule can be moved", 
   using source = new ScriptedPeer();
   far.open = false;
   const channels = "log: {type: append, start: tail}\nstate: {type: latest}";
-  const plan = (bridges = {}) => ({ actions: true, channels, bridges });
+  const plan = (bridges = {}) => ({ actions: true, delayDeletions: false, channels, bridges });
   await using site = await BridgeSite.start(plan());
   const narrow = to(far, each("out", "log/a/#", "state/a/#", "plain/a/#"));
   await site.reload(plan({ up: narrow }));
