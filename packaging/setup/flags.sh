@@ -25,7 +25,7 @@ END
 }
 
 read_flags() {
-  BACKUP_DIR='' REMOTE_PAGE=no PHONE='' SECRETS_ON_FAT=no FROM='' YES=no ONLY_CHECK=no ONLY_SETTLE=no
+  BACKUP_DIR='' REMOTE_PAGE=no PHONE='' SECRETS_ON_FAT=no FROM='' YES=no ONLY_CHECK=no ONLY_SETTLE=no FOR_PACKAGE=no
   while [ $# -gt 0 ]; do
     case $1 in
     --backup-dir=* | --phone=* | --from=*) take_value "${1%%=*}" "${1#*=}" ;;
@@ -38,6 +38,8 @@ read_flags() {
     --yes) YES=yes ;;
     # The script starts itself with this flag, so --help leaves it out.
     --settle-move) ONLY_SETTLE=yes ;;
+    # The Debian package starts it with this one.
+    --before-restart) ONLY_CHECK=yes FOR_PACKAGE=yes ;;
     --check) ONLY_CHECK=yes ;;
     --help | -h) usage && exit ;;
     -*) die "${1%%=*} is no flag, or takes no value; --help lists the flags" ;;

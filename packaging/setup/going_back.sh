@@ -69,9 +69,13 @@ say_way_back() (
   grep -qs '^backup ' "$PENDING/upgrade-backups" || exit 0
   say "The new version may have upgraded the data. If $old then refuses them (journalctl -u saguin), restore" \
     "the backup too. That loses what came after it:" "  sudo systemctl stop saguin"
-  executable=$(fact kept "$PENDING/upgrade" | head -n 1)
-  while IFS= read -r backup && IFS= read -r database; do
-    say "  sudo $(shell_word "$executable") --restore $(shell_word "${backup#* }") $(shell_word "${database#* }")"
-  done <"$PENDING/upgrade-backups"
+  say_restores "$(fact kept "$PENDING/upgrade" | head -n 1)" <"$PENDING/upgrade-backups"
   say "  sudo systemctl reset-failed saguin" "  sudo systemctl start saguin"
+)
+
+# say_restores EXECUTABLE reads the lines "backup PATH" and "database PATH".
+say_restores() (
+  while IFS= read -r backup && IFS= read -r database; do
+    say "  sudo $(shell_word "$1") --restore $(shell_word "${backup#* }") $(shell_word "${database#* }")"
+  done
 )

@@ -18,6 +18,11 @@ if [ "$ONLY_CHECK $UNIT_FILE" = "yes " ]; then die "there is no saguin.service t
 if [ "$ONLY_CHECK" = no ]; then settle_interrupted_move; fi
 plan_program
 
+if [ "$FOR_PACKAGE" = yes ]; then
+  prepare_package_upgrade
+  exit
+fi
+
 if [ "$ONLY_CHECK" = yes ]; then
   check_site
   sed '/^warning: /d; /^note: only sudo /d; /^passed$/d' "$WORK/said"

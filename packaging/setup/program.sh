@@ -61,6 +61,18 @@ prepare_upgrade() {
   back_up_for_upgrade
 }
 
+# Exits with 3 if the running broker must stay. Standard output gets the commands that restore the backups.
+prepare_package_upgrade() {
+  if ! in_service check && [ "$(service_pid)" != 0 ]; then
+    cat "$WORK/said" >&2
+    exit 3
+  fi
+  in_service package-backup || die_of_step "there is no backup from before the upgrade"
+  fact unsaved "$WORK/said" | sed 's/^/saguin: there is no backup from before the upgrade of /' >&2
+  say_backups >&2
+  grep -e '^backup ' -e '^database ' "$WORK/said" | say_restores "$EXECUTABLE"
+}
+
 back_up_for_upgrade() {
   in_service backup || die_of_step "there is no backup, so nothing was upgraded"
   grep -e '^backup ' -e '^database ' "$WORK/said" >"$WORK/backups" || :
@@ -68,6 +80,10 @@ back_up_for_upgrade() {
   if [ -e "$PENDING/back-up" ] && [ "$SAGUIN" = "$EXECUTABLE" ]; then keep_backup_names; fi
   rm -f "$PENDING/back-up"
   # If the new broker fails to start, there is no report.
+  say_backups
+}
+
+say_backups() {
   fact backup "$WORK/said" | while IFS= read -r program_backup; do
     say "The backup from before is $program_backup. Delete it once you no longer need to go back."
   done
@@ -80,7 +96,7 @@ install_program() {
   if [ -z "$UNIT_FILE" ] && ! is_packaged "$EXECUTABLE"; then
     mkdir -p "${ARCHIVE_MARK%/*}"
     say "saguin-setup has installed the executable and the unit." | write_file $ARCHIVE_MARK root:root 644
-    # Packages up to 0.7.0 do not know that mark.
+    # A removed package may be too old to know that mark.
     program_purge=/var/lib/dpkg/info/saguin.postrm
     if [ -e $program_purge ] && ! grep -q from-archive $program_purge; then
       note "Never purge the removed Debian package saguin, since that would delete this site's data."

@@ -108,8 +108,7 @@ remove_temporary_files() {
     rm -f "$CHECK_UNIT"
     systemctl daemon-reload
   fi
-  # A killed run of 0.8.0 has left its stage in /usr/lib.
-  rm -rf "$WORK" "$STAGE" /usr/lib/saguin-setup.tmp ${NEW_EXECUTABLE:+"$NEW_EXECUTABLE"}
+  rm -rf "$WORK" "$STAGE" ${NEW_EXECUTABLE:+"$NEW_EXECUTABLE"}
 }
 
 # A second Ctrl-C, or the terminal whose loss has ended the run, must not end this too.

@@ -11,7 +11,7 @@ import { inspectStep } from "./inspect.ts";
 import { loginsStep } from "./logins.ts";
 import { mosquittoDatabaseStep, mosquittoStep } from "./mosquitto/step.ts";
 import { siteStep } from "./site.ts";
-import { backUpForUpgrade } from "./upgrade_backup.ts";
+import { backUpForPackage, backUpForUpgrade } from "./upgrade_backup.ts";
 
 /**
  * Prints its facts as lines of `NAME VALUE`, and returns the exit code.
@@ -27,6 +27,7 @@ const STEPS: Readonly<Record<string, SetupStep>> = {
   "check-files": inService(checkFiles),
   health: inService(awaitHealth),
   backup: inService(backUpForUpgrade),
+  "package-backup": inService(backUpForPackage),
   "from-inspect": inspectFromStep,
   "from-restore": restoreFromStep,
   mosquitto: mosquittoStep,

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { DOWNLOAD, Machine } from "../../packaging/setup/machine.ts";
+import { hasHistory, LAST_RELEASE, releasedCommand } from "../../support/releases.ts";
 import {
   CONFIG,
+  edit,
   eventually,
   expectRefusal,
   installPackage,
@@ -24,6 +26,10 @@ async function failToUpgrade(machine: Machine): Promise<string[]> {
   const { code, said } = await machine.setup();
   assert.match(said, /the broker has stopped.*To go back to saguin 0.6.0/s);
   assert.equal(code, 1);
+  return commandsIn(said);
+}
+
+function commandsIn(said: string): string[] {
   return said.match(/(^ {2}sudo .*\n)+/gm).map((block) => block.replaceAll("sudo ", ""));
 }
 
@@ -125,6 +131,65 @@ Deno.test("the package says that its new version does not start, and how to go b
   await machine.run("systemctl disable saguin");
   assert.doesNotMatch(await machine.run("dpkg --configure saguin"), /does not start/);
 });
+
+Deno.test("the package leaves the old broker running until the new version passes its check", async () => {
+  await using machine = await Machine.boot();
+  await installPackage(machine);
+  const pid = () => machine.run("systemctl show -p MainPID --value saguin");
+  const old = await pid();
+  await unpackPackage(machine, "2");
+  edit(machine, CONFIG, "page_size:", "page_sise:");
+  const { code, said } = await machine.attempt("dpkg --configure saguin");
+  assert.match(said, /page_sise.*the old broker goes on.*sudo dpkg -i saguin_1_all.deb/s);
+  assert.deepEqual([code, await pid()], [1, old]);
+
+  edit(machine, CONFIG, "page_sise:", "page_size:");
+  await machine.run(commandsIn(said)[0]);
+  assert.notEqual(await pid(), old);
+  // The schema stays as it is, so the old version needs no backup.
+  await machine.run("test ! -e /var/lib/saguin/before-upgrade");
+});
+
+/** Lets the real broker upgrade the data and get ready, but no client in. Then the service fails. */
+const UPGRADE_AND_FAIL = `sed 's/:1883/:1884/; s/:9883/:9884/' ${CONFIG} >/tmp/moved.yaml
+/opt/saguin --config /tmp/moved.yaml &
+until mosquitto_pub -p 1884 -t ready -n; do sleep 0.2; done
+kill $!; wait`;
+
+for (const kind of ["package", "archive"]) {
+  Deno.test({
+    name: `the ${kind}'s way back brings the last release back from upgraded data`,
+    ignore: !hasHistory(),
+    async fn() {
+      const cache = Deno.env.get("DENO_DIR") ?? `${Deno.env.get("HOME")}/.cache/deno`;
+      const released = releasedCommand(LAST_RELEASE).map((word) => `'${word}'`).join(" ");
+      await using machine = await Machine.boot(Deno.realPathSync(cache));
+      await machine.run(`install -D "$1/saguin" /opt/saguin`, DOWNLOAD);
+      await machine.run(`mkdir -m 1777 /tmp/deno; ln -s "$1/npm" "$1/remote" /tmp/deno`, cache);
+      const old = `#!/bin/sh\nDENO_DIR=/tmp/deno exec ${released} "$@"\n`;
+      machine.write(`${DOWNLOAD}/saguin`, old);
+      await installPackage(machine);
+      await machine.run("mosquitto_pub -q 1 -r -t a -m before");
+      let blocks: string[];
+      spoilArchive(machine, UPGRADE_AND_FAIL);
+      if (kind === "package") {
+        await unpackPackage(machine, "1");
+        await machine.run("mv /root/next.deb /saguin_1_all.deb; dpkg --configure saguin");
+        await unpackPackage(machine, "2");
+        await machine.run(`install "$1/saguin" /usr/bin/saguin`, DOWNLOAD);
+        blocks = commandsIn(await machine.run("dpkg --configure saguin"));
+      } else {
+        await machine.run("rm /var/lib/dpkg/info/saguin.*; : >/var/lib/dpkg/status");
+        blocks = commandsIn((await machine.setup()).said);
+      }
+      await machine.run(`cd /; ${blocks[0]}`);
+      await eventually(machine, "grep 'start the newer saguin' /run/units/saguin.log");
+      await machine.run(blocks[1]);
+      assert.equal(machine.read("/usr/bin/saguin"), old);
+      await eventually(machine, "mosquitto_sub -t a -C 1 -W 5 | grep -x before");
+    },
+  });
+}
 
 Deno.test("the package raises no doubt about a service whose file needs its variables", async () => {
   await using machine = await Machine.boot();

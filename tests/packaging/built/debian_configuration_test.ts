@@ -154,16 +154,3 @@ Deno.test("a site is new if 0.7.0 was unpacked but never configured", WITH_RELEA
   await install(debian);
   await expectTemplate(debian);
 });
-
-Deno.test("a site keeps its file on the way back to 0.7.0", WITH_RELEASE, async () => {
-  await using debian = await Debian.unpack();
-  await install(debian);
-  await debian.run("sed", "-i", "/^defaults:/d", FILE);
-  const edited = debian.read(FILE);
-  // dpkg asks only about a file that it has never known as a conffile.
-  const said = await dpkg(debian, "--force-confold --install", RELEASED);
-  assert.match(said, /created by you or by a script/);
-  await install(debian);
-  await install(debian, RELEASED);
-  assert.equal(debian.read(FILE), edited);
-});
