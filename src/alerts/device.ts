@@ -77,10 +77,7 @@ export interface DeviceNote extends DeviceState {
   readonly periods?: Partial<DevicePeriods>;
   /** Missing if it is the announced text, and null if there is none. */
   readonly firedText?: string | null;
-  /**
-   * The `time` of `announced`, beside `mute` and `firedText`. Releases up to 0.8.0 carry these three along
-   * while the alert changes, so the other two count only if this one still fits.
-   */
+  /** Only old notes have it. If it is not the `time` of `announced`, `mute` and `firedText` are outdated. */
   readonly lastTold?: string;
 }
 
@@ -152,7 +149,7 @@ export function noteOf(
   });
   const { announced, mute } = state;
   if (mute === undefined && firedText === announced?.text) return note;
-  return { ...note, firedText: firedText ?? null, lastTold: announced?.time };
+  return { ...note, firedText: firedText ?? null };
 }
 
 /** Returns what a device takes over from its note, besides the periods. */
@@ -160,7 +157,7 @@ export function stateOf(note: DeviceNote): DeviceState & Pick<WatchedDevice, "fi
   const { rule: _rule, subject: _subject, aliases: _aliases, periods: _periods, ...rest } = note;
   const { firedText, lastTold, ...state } = rest;
   const { announced, active, topic } = state;
-  if (firedText !== undefined && lastTold === announced?.time) {
+  if (firedText !== undefined && (lastTold === undefined || lastTold === announced?.time)) {
     return { ...state, firedText: firedText ?? undefined };
   }
   const fires = active || topic === "";

@@ -15,7 +15,7 @@ import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";
 import type { Signals } from "./signals.ts";
 import { editSchema } from "../storage/sqlite/tables/index_list.ts";
-import { SELECT_USERS } from "../storage/notes/rows.ts";
+import { USER_NOTES } from "../storage/notes/rows.ts";
 import { FileSystemFailure } from "../storage/damage/files/blocks.ts";
 
 const PROGRESS_EVERY_MS = 5_000;
@@ -102,7 +102,9 @@ function foresee(path: string, rights: readonly RightAtRisk[]): string | undefin
     editSchema(database, () => {
       pragma(database, "user_version");
       part = "the stored users or permissions";
-      if (rights.includes("users")) database.prepare(SELECT_USERS).all();
+      if (rights.includes("users")) {
+        database.prepare("SELECT payload FROM latest_values WHERE channel = ?").all(USER_NOTES);
+      }
       if (rights.includes("amqp_permissions")) {
         database.prepare("SELECT * FROM saguin_amqp_definition").all();
       }

@@ -126,16 +126,15 @@ Deno.test("K31 K32 a mute is quiet, ends with one message by either clock, and c
   assert.ok(endings > 300, `${endings}`);
 });
 
-Deno.test("a mute does not come back for an alert that an older release has fired anew", () => {
+Deno.test("a mute in an old note does not come back for an alert that has fired anew", () => {
   const site = new Site({});
   site.read(1);
   site.watch.announcer.mute(DOOR, 60_000);
-  const { mute, firedText, lastTold } = site.stored!;
+  const { mute, firedText, announced } = site.stored!;
   site.watch.announcer.mute(DOOR, 0);
   site.pass(1_000);
   for (const value of [0, 2]) site.read(value);
-  // Release 0.8.0 keeps the fields that it does not know.
-  Object.assign(site.stored!, { mute, firedText, lastTold });
+  Object.assign(site.stored!, { mute, firedText, lastTold: announced.time });
   site.kill();
   site.read(0);
   assert.equal(site.told.at(-1)!.state, "resolved");

@@ -200,7 +200,7 @@ Deno.test("S343 an erasure also removes messages that fail their checksum", asyn
   }
 });
 
-Deno.test("S346 a garbled position skips no record, and one that 0.4.0 has advanced stays", async () => {
+Deno.test("S346 a garbled position skips no record, and one whose copy is outdated stays", async () => {
   await using site = await BridgeSite.start();
   const changes = {
     garbled: "offset = offset + 2",
@@ -271,27 +271,4 @@ Deno.test("S344 a check finds garbled messages, a migration refuses, and a salva
     assert.match(stdout + stderr, loss);
   }
   assert.equal((await runToEnd(["--check-storage", salvaged])).code, 0);
-});
-
-Deno.test("S345 what release 0.4.0 inserts, replaces or erases is served without a report", async () => {
-  await using site = await BridgeSite.start();
-  await publish(site, "log/a=1", "log/a=2", "log/a=3", "state/a=old");
-  await site.broker.stop();
-  {
-    // These are the effects of that release's statements, which know no checksums.
-    using database = openDatabase(site.broker.database);
-    database.exec(`
-      UPDATE records SET checksum = NULL, payload = CAST('x' AS BLOB) WHERE offset = 1;
-      UPDATE records SET topic = '$', message_id = '', payload = x'' WHERE offset = 2;
-      UPDATE latest_values SET payload = CAST('new' AS BLOB), offset = 2 WHERE channel = 'state';
-      UPDATE channels SET next = 3 WHERE name = 'state'`);
-  }
-  await site.crash();
-  using ear = await Ear.at(site, "#", 1);
-  const all = ["log/a=3", "log/a=x", "state/a=new"];
-  assert.deepEqual((await ear.upTo(all)).sort(), all);
-  await site.broker.stop();
-  assert.deepEqual(site.broker.lines.filter((line) => FAILED.test(line)), []);
-  const { stdout } = await runToEnd(["--check-storage", site.broker.database]);
-  assert.doesNotMatch(stdout, /checksum/);
 });

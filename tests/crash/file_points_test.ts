@@ -32,7 +32,7 @@ for (const at of ["inside", "before", "after"] as const) {
     assert.equal(Deno.statSync(broker.database).mode! & 0o777, 0o600);
     await broker.startAgain();
     await publishAll(broker.port, [{ topic: "events/a", payload: "1" }]);
-    assert.deepEqual(rows(broker, "PRAGMA user_version"), [{ user_version: 22 }]);
+    assert.deepEqual(rows(broker, "PRAGMA user_version"), [{ user_version: 23 }]);
     assert.deepEqual((await check(broker.database)).findings, []);
   });
 }

@@ -42,10 +42,11 @@ Deno.test("S340 the log of a killed broker is set aside from a copied backup, an
     await broker.kill();
     const log = Deno.readFileSync(`${database}-wal`);
     change();
-    const commands = [["--check-storage"], ["--backup", `${directory}/to`], [
-      "--sqlite-to-snapshots",
-      `${directory}/to`,
-    ]];
+    const commands = [
+      ["--check-storage"],
+      ["--backup", `${directory}/to`],
+      ["--sqlite-to-snapshots", `${directory}/to`],
+    ];
     for (const [flag, ...more] of n === 0 ? commands : []) {
       const { code, stderr } = await runToEnd([flag, database, ...more]);
       assert.match(stderr, /-wal belongs to another database/, flag);
@@ -80,7 +81,7 @@ Deno.test("S340 a copied backup does not adopt a log without commits, and keeps 
   assert.equal(topicsIn(database, "records", "events").length, COUNT);
 });
 
-/** Does what release 0.4.0 did: SQLite goes on with the log that it finds, and leaves the header. */
+/** Does what early releases did: SQLite goes on with the log that it finds, and leaves the header. */
 async function commitAndDie(database: string, sql: string): Promise<void> {
   const program = `import { DatabaseSync } from "node:sqlite";
     new DatabaseSync(Deno.args[0]).exec("PRAGMA journal_mode=WAL;" + Deno.args[1]);

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient, type Received, text } from "../amqp/support/client.ts";
-import { releasedCommand } from "../support/releases.ts";
 import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { freePort } from "../support/ports.ts";
@@ -106,19 +105,6 @@ export async function runsEveryJobAfterRestart(options: BrokerOptions): Promise<
     }
     assert.equal(ran, 50, queue);
   }
-}
-
-/** The release writes nothing about the messages that it delivers here. */
-export async function flagsAllAfter(release: string, options: BrokerOptions): Promise<void> {
-  await using shop = await Shop.open(options);
-  await shop.fill();
-  shop.broker.command = releasedCommand(release);
-  await shop.restart();
-  await shop.flags();
-  await shop.broker.kill();
-  shop.broker.command = undefined;
-  await shop.broker.startAgain();
-  assert.deepEqual(await shop.flags(), [true, true]);
 }
 
 const step = fc.record({

@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
-import { hasHistory } from "../support/releases.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import {
-  flagsAllAfter,
   flagsFollowTheModel,
   marksInOverfullStorage,
   runsEveryJobAfterRestart,
@@ -15,12 +13,6 @@ Deno.test("A58 a worker without retries runs 50 of 50 jobs after a clean restart
 
 Deno.test("A58 through stops and kills, no message comes a second time without the flag", () =>
   flagsFollowTheModel(() => ({})));
-
-Deno.test({
-  name: "A58 every message is flagged after 0.5.0 has run in between",
-  ignore: !hasHistory(),
-  fn: () => flagsAllAfter("391b364c", {}),
-});
 
 Deno.test("A58 a database above its max_bytes starts with marks, and stops cleanly", () =>
   marksInOverfullStorage({}));

@@ -170,7 +170,7 @@ Deno.test("a log that holds a first page with a backup's header is adopted, howe
       using backup = openDatabase(live);
       backup.exec("PRAGMA synchronous=OFF; PRAGMA page_size=512; CREATE TABLE t (x)");
     }
-    // Releases up to 0.4.0 went on with a log that they found. A growing file changes its first page.
+    // Early releases went on with a log that they found. A growing file changes its first page.
     Deno.writeFileSync(`${live}-wal`, Deno.readFileSync(`${other}-wal`).subarray(0, HEADER));
     using release = openDatabase(live);
     release.exec("PRAGMA synchronous=OFF; INSERT INTO t VALUES (zeroblob(2000))");

@@ -2,33 +2,29 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { fileURLToPath } from "node:url";
-import { gunzipSync } from "node:zlib";
-import { OLDEST_SCHEMA, SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema/schema.ts";
-import { runSteps } from "../../src/storage/sqlite/workers/schema/upgrade.ts";
+import { AMQP_TABLES } from "../../src/storage/sqlite/workers/schema/amqp_schema.ts";
+import {
+  createSchema,
+  OLDEST_SCHEMA,
+  SCHEMA_VERSION,
+} from "../../src/storage/sqlite/workers/schema/schema.ts";
+import { openPart, runSteps } from "../../src/storage/sqlite/workers/schema/upgrade.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
-import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
-import { Contents, type Kind, KINDS, query, RELEASES } from "./contents.ts";
+import { BrokerProcess, runToEnd, temporaryPlace } from "../support/broker_process.ts";
+import { Contents, KINDS, query, RELEASES } from "./contents.ts";
+import { FIXTURES, LAST, succeeds, unpacked, unsummedNotes, versionOf } from "./files.ts";
 
-const FIXTURES = fileURLToPath(new URL("../../fixtures/stored/", import.meta.url));
 const KILLED_UPGRADE = fileURLToPath(new URL("killed_upgrade.ts", import.meta.url));
 
-function unpacked(kind: Kind, name: string = RELEASES[0].folder): Place {
-  const place = temporaryPlace();
-  const folder = `${FIXTURES}${name}/${kind}`;
-  for (const { name } of Deno.readDirSync(folder)) {
-    const bytes = gunzipSync(Deno.readFileSync(`${folder}/${name}`));
-    Deno.writeFileSync(`${place.directory}/${name.replace(/\.gz$/, "")}`, bytes, { mode: 0o600 });
+function assertTodaysTables(path: string): void {
+  using fresh = new DatabaseSync(":memory:");
+  createSchema(fresh, "", 0n);
+  openPart(fresh, AMQP_TABLES);
+  for (const { name, sql } of fresh.prepare("SELECT name, sql FROM sqlite_schema").all()) {
+    assert.deepEqual(query(path, `SELECT sql FROM sqlite_schema WHERE name = '${name}'`), [sql]);
   }
-  return place;
 }
-
-async function succeeds(...args: string[]): Promise<void> {
-  const { code, stdout, stderr } = await runToEnd(args);
-  assert.equal(code, 0, stdout + stderr);
-}
-
-const versionOf = ({ database }: Place) => query(database, "PRAGMA user_version")[0];
 
 Deno.test("F6 every schema before this one has stored files", () => {
   for (let version = OLDEST_SCHEMA; version < SCHEMA_VERSION; version++) {
@@ -50,6 +46,8 @@ for (const { commit, schema: version, folder } of RELEASES) {
       assert.equal((await broker.stop()).code, 0);
       await succeeds("--check-storage", path);
       if (kind === "snapshots") return;
+      assertTodaysTables(path);
+      assert.deepEqual(unsummedNotes(path), []);
       if (version !== SCHEMA_VERSION) {
         await broker.line(new RegExp(`storage is upgraded.* from=${version} to=${SCHEMA_VERSION}`));
       }
@@ -89,20 +87,46 @@ Deno.test("a damaged session of an old file does not keep its channels from bein
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test("F7 an upgrade that is killed at each of its steps leaves a file that opens", async () => {
-  const place = unpacked("killed");
-  const versions = new Set<unknown>();
-  for (let line = 1; !versions.has(SCHEMA_VERSION); line++) {
-    const args = ["run", "--allow-all", "--cached-only", KILLED_UPGRADE, place.database, `${line}`];
-    const { signal, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
-    assert.equal(signal, "SIGKILL", new TextDecoder().decode(stderr));
-    versions.add(versionOf(place));
-  }
-  assert.deepEqual([...versions], [OLDEST_SCHEMA, SCHEMA_VERSION]);
-  const contents = new Contents("killed");
-  await using broker = await BrokerProcess.start(contents.configuration, place);
-  await contents.find(broker);
-});
+for (const { schema, folder } of [RELEASES[0], LAST]) {
+  Deno.test(`F7 an upgrade from schema ${schema} that is killed at each of its steps leaves a file that opens`, async () => {
+    const place = unpacked("killed", folder);
+    const versions = new Set<unknown>();
+    for (let line = 1; !versions.has(SCHEMA_VERSION); line++) {
+      const args = [
+        "run",
+        "--allow-all",
+        "--cached-only",
+        KILLED_UPGRADE,
+        place.database,
+        `${line}`,
+      ];
+      const { signal, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+      assert.equal(signal, "SIGKILL", new TextDecoder().decode(stderr));
+      versions.add(versionOf(place));
+    }
+    assert.deepEqual([...versions], [schema, SCHEMA_VERSION]);
+    const contents = new Contents("killed", { schema });
+    await using broker = await BrokerProcess.start(contents.configuration, place);
+    await contents.find(broker);
+    assert.deepEqual(unsummedNotes(place.database), []);
+  });
+
+  Deno.test(`F6 a file of schema ${schema} past its max_bytes, with a broken view of somebody's in it, opens all the same`, async () => {
+    const place = unpacked("stopped", folder);
+    query(place.database, "CREATE VIEW mine AS SELECT * FROM gone");
+    const contents = new Contents("stopped", { schema });
+    await using broker = await BrokerProcess.start(
+      () => contents.configuration(place, "max_bytes: 400KiB"),
+      place,
+    );
+    assert.equal((await broker.stop()).code, 0);
+    assert.equal(versionOf(place), SCHEMA_VERSION);
+    assert.ok(!unsummedNotes(place.database).includes("$saguin/users"));
+    broker.configure(contents.configuration);
+    await broker.startAgain();
+    await contents.find(broker);
+  });
+}
 
 Deno.test("F7 a step for which the disk has no room is refused before it begins", () => {
   const database = new DatabaseSync(":memory:");
@@ -113,20 +137,6 @@ Deno.test("F7 a step for which the disk has no room is refused before it begins"
   );
   assert.deepEqual(database.prepare("SELECT name FROM sqlite_schema").all(), []);
   database.close();
-});
-
-Deno.test("F6 a file past its max_bytes, with a broken view of somebody's in it, opens all the same", async () => {
-  const place = unpacked("stopped");
-  query(place.database, "CREATE VIEW mine AS SELECT * FROM gone");
-  const contents = new Contents("stopped");
-  await using broker = await BrokerProcess.start(
-    () => contents.configuration(place, "max_bytes: 400KiB"),
-    place,
-  );
-  assert.equal((await broker.stop()).code, 0);
-  broker.configure(contents.configuration);
-  await broker.startAgain();
-  await contents.find(broker);
 });
 
 Deno.test("F7 a migration and a start that its channels refuse leave an old file as old as it was", async () => {

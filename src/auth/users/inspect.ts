@@ -6,12 +6,11 @@ import type { Configuration } from "../../config/configuration.ts";
 import { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import { openStored } from "../../storage/opening/open_stored.ts";
-import { SELECT_USERS } from "../../storage/notes/rows.ts";
+import { storedNotes } from "../../storage/channels/database_rows.ts";
+import { USER_NOTES } from "../../storage/notes/rows.ts";
 import { loadCredentials } from "../credentials.ts";
 import { parseUser } from "./store.ts";
 import type { StoredUser } from "./user.ts";
-
-type StoredValue = [topic: string, payload: Uint8Array];
 
 /**
  * Returns the users by name, without those whose name a password file has taken. There are none if
@@ -26,8 +25,7 @@ export async function inspectUsers(
   const provider = storage.providers.get(auth!.users!.storage)!;
   if (provider.type === "memory") return new Map();
   await using data = await openStored(provider, { anyRole: true });
-  const users = (await Array.fromAsync(data.rows("latest_values", SELECT_USERS)) as StoredValue[])
-    .map(([topic, payload]) => parseUser({ topic, payload }, provider.name));
+  const users = (await storedNotes(data, USER_NOTES)).map((note) => parseUser(note, provider.name));
   // A password file that cannot be read is left out here. `--check-config` reports it.
   const { listeners, amqpListeners, httpListeners } = loadCredentials(
     configuration,

@@ -68,11 +68,6 @@ class EditsDocument {
       if (!isCollection(list) || list.items.length > 0) continue;
       this.#root.setIn(path, Object.assign(new Scalar(""), { type: Scalar.PLAIN }));
     }
-    // Releases before these keys refuse them, even if they are empty.
-    for (const key of ENTRY_LISTS) {
-      const list = this.#root.get(key);
-      if (isCollection(list) && list.items.length === 0) this.#root.delete(key);
-    }
     const text = yield* withComments(this.#text, this.#unchanged, this.#printed());
     return other === undefined ? text : yield* withComments(other.#text, text, text);
   }

@@ -21,7 +21,8 @@ import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "../../storage/opening/open_stored.ts";
 import { StorageDamaged } from "../../storage/sqlite/errors/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
-import { SELECT_USERS } from "../../storage/notes/rows.ts";
+import { storedNotes } from "../../storage/channels/database_rows.ts";
+import { USER_NOTES } from "../../storage/notes/rows.ts";
 import { repeatingAfterPause } from "../../storage/damage/files/second_read.ts";
 import { UnreadableBlock } from "../../storage/damage/files/blocks.ts";
 
@@ -123,9 +124,7 @@ async function dryRun(
   const rows = (table: string, sql: string) =>
     explained(() => Array.fromAsync(data.rows(table, sql)));
   if (auth?.users?.storage === name) {
-    for (const [topic, payload] of await rows("latest_values", SELECT_USERS)) {
-      parseUser({ topic: topic as string, payload: payload as Uint8Array }, name);
-    }
+    for (const note of await explained(() => storedNotes(data, USER_NOTES))) parseUser(note, name);
   }
   if (amqp?.storage === name) {
     demandRecoverable(amqp.vhost, {

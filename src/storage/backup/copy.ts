@@ -11,7 +11,6 @@ import {
   BESIDE_DATABASE,
   existingDatabase,
   freeForDatabase,
-  lookAt,
   refusal,
 } from "../migrate/steps/places.ts";
 import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
@@ -134,11 +133,7 @@ function lockPartial(partial: string): Deno.FsFile {
   try {
     // After a kill, the folder's owner must be able to run the command again.
     inheritOwner(partial + LOCK);
-    // Earlier versions lock the copy itself.
-    using left = lookAt(partial) && Deno.openSync(partial);
-    if (!lock.tryLockSync(true) || left?.tryLockSync(false) === false) {
-      throw refusal(`another process is writing ${partial}`);
-    }
+    if (!lock.tryLockSync(true)) throw refusal(`another process is writing ${partial}`);
     for (const suffix of [...BESIDE_DATABASE, ""]) removeIfThere(partial + suffix);
     return lock;
   } catch (error) {

@@ -8,6 +8,7 @@ import {
   TOPIC_COLUMN,
   unpackRecords,
 } from "../database/requests/packing.ts";
+import { GARBLED_NOTE, type StoredValueText } from "../notes/kind.ts";
 import type { Offset } from "../record.ts";
 import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../sqlite/checksums/columns.ts";
 import { nameOfMessage, nameOfValue, rowPasses } from "../sqlite/checksums/rows.ts";
@@ -39,7 +40,7 @@ export class StoredRows {
   readonly #page: string;
   readonly #one: string;
 
-  /** PostgreSQL and the files of older releases have no checksums. */
+  /** PostgreSQL and some files of older schemas have no checksums. */
   static async open(data: StoredData, kind: StoreKind): Promise<StoredRows> {
     const columns = await data.columns(MESSAGE_TABLE[kind]);
     const checksum = columns.includes("checksum") ? CHECKSUMS[kind] : "NULL";
@@ -105,6 +106,23 @@ export class StoredRows {
       : nameOfMessage(channel, offset);
     return [{ damage: `the message at ${name} ${passes ? "is damaged" : "fails its checksum"}` }];
   }
+}
+
+/** Returns the notes of a store. One that fails its checksum comes as a garbled one, and is the last. */
+export async function storedNotes(data: StoredData, store: string): Promise<StoredValueText[]> {
+  if (!(await data.tables()).includes(MESSAGE_TABLE.latest)) return [];
+  const rows = await StoredRows.open(data, "latest");
+  const notes: StoredValueText[] = [];
+  for (let page; (page = await rows.page(store, notes.at(-1)?.topic ?? "")).length > 0;) {
+    for (const row of page) {
+      const topic = `${row[TOPIC_COLUMN]}`;
+      for await (const [found] of rows.decoded(store, [row])) {
+        if ("damage" in found) return [...notes, { topic, payload: GARBLED_NOTE }];
+        notes.push({ topic, payload: found.message.payload });
+      }
+    }
+  }
+  return notes;
 }
 
 function withNumbers(row: unknown[]): MessageRow {

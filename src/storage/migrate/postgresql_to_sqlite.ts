@@ -22,8 +22,6 @@ import { asOwner, storedRollup, type TableReport } from "./sides/postgresql_side
 import type { MigrationStamp } from "./steps/report.ts";
 import { tablesHaveUserData } from "./steps/user_data.ts";
 import { insertWithChecksum, sumBodies } from "../sqlite/checksums/tables.ts";
-import { addProgressColumn } from "../sqlite/workers/schema/progress_column.ts";
-import { PROGRESS_COLUMN } from "../database/columns/progress_column.ts";
 
 const ROWS_A_PIECE = 4_000;
 const BYTES_A_PIECE = 64 * 1024 * 1024;
@@ -73,9 +71,6 @@ async function hasUserData(server: Runner): Promise<boolean> {
 async function move(server: Runner, file: DatabaseSync, report: TableReport): Promise<void> {
   await rowsOf(server, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
   openPart(file, AMQP_TABLES);
-  if ((await columnTypes(server, "positions")).has(PROGRESS_COLUMN)) {
-    atomically(file, () => addProgressColumn(file));
-  }
   for (const table of Object.keys(TABLES)) await copy(server, file, table, report);
   sumBodies(file);
   // The SQLite provider does not store the size of a queue. It counts the bytes at each start.

@@ -65,7 +65,6 @@ import {
   failureInMigration,
   refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
-import { hasProgressColumn } from "../sqlite/workers/schema/progress_column.ts";
 import { PROGRESS_COLUMN } from "../database/columns/progress_column.ts";
 import { GARBLED_PROGRESS } from "../sessions/progress_text.ts";
 
@@ -302,7 +301,6 @@ class PostgresqlImport {
   async #copy(table: string, by: readonly string[] = []): Promise<void> {
     const types = await columnTypes(this.server, table);
     const own = Object.hasOwn(TABLES, table);
-    if (own && !hasProgressColumn(this.file)) types.delete(PROGRESS_COLUMN);
     // A rollup may lack the columns for the means over time, or have a user's of such a name.
     const means = ownHeldColumns(this.file, table);
     for (const column of types.has(BUCKET) ? types.keys() : []) {

@@ -3,9 +3,9 @@
  * miss nothing. Each provider writes this note itself, in the commit of the deletion, and nothing else
  * opens its store.
  *
- * A note counts only while it names the log's floor, which an older release moves without it. For
- * example, a note says that the records below offset 500 were of 09:00 or earlier, so a search for 09:30
- * misses nothing. If an older release then deletes up to offset 800, the note says nothing about those.
+ * A note counts only while it names the log's floor, which may have moved without it. For example, a
+ * note says that the records below offset 500 were of 09:00 or earlier, so a search for 09:30 misses
+ * nothing. If the floor is at offset 800, the note says nothing about the records in between.
  *
  * Its timestamp is the time of the deletion, and is corrected like any other when the clock is stepped.
  */
@@ -20,9 +20,10 @@ import { noteKind, parseNote } from "./kind.ts";
 import { count, fields } from "./shapes.ts";
 import { crc32c } from "../hashes/crc32c.ts";
 
-const shape = fields({ floor: count, at: count, latest: count, unknown: count, checksum: count }, {
-  beforeHandled: fields({ floor: count, latest: count, checksum: count }),
-});
+const shape = fields(
+  { floor: count, at: count, latest: count, unknown: count, checksum: count },
+  { beforeHandled: fields({ floor: count, latest: count, checksum: count }) },
+);
 
 /** The topic is the log's name. `at` is the note's timestamp as it was written, in ms. */
 export const DELETED_TIMES = noteKind({

@@ -35,9 +35,12 @@ export type StoredValueText = Pick<Message, "topic" | "payload">;
 
 /**
  * Stands for a note that is known to be lost, so that its owner acts as for a garbled one. No rule
- * of a bridge matches its topic, so earlier releases pass over it.
+ * of a bridge matches its topic.
  */
 export const LOST_NOTE = new TextEncoder().encode('{"lost":true,"topic":"$"}');
+
+/** Stands for a note that fails its checksum. It is no JSON, so no kind takes it. */
+export const GARBLED_NOTE = new TextEncoder().encode("garbled");
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 

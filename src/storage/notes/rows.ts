@@ -23,9 +23,6 @@ export const ALERT_NOTES = "$saguin/alerts";
 /** The users who are managed at run time. */
 export const USER_NOTES = "$saguin/users";
 
-export const SELECT_USERS =
-  `SELECT topic, payload FROM latest_values WHERE channel = '${USER_NOTES}'`;
-
 /** The fetched keys that verify tokens. */
 export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 
@@ -46,6 +43,13 @@ export const EDITS_NOTES = "$saguin/edits";
 
 /** Which packet identifiers the doubted sessions use. */
 export const PACKET_ID_NOTES = "$saguin/packet-ids";
+
+const NOTE_STORES = /^\$(saguin\/(?!retained$)|bridge\/(progress|reports|gateways)$)/;
+
+/** Takes the name of a `latest` store. It serves the storage threads, which do not load the kinds. */
+export function holdsNotes(store: string): boolean {
+  return NOTE_STORES.test(store);
+}
 
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 

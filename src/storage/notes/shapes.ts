@@ -44,7 +44,7 @@ export function mapOf<T>(item: JsonShape<T>): JsonShape<Record<string, T>> {
 }
 
 /**
- * An unknown field is sound, because another release may have written it. The exception is a field
+ * An unknown field is sound, because an earlier release may have written it. The exception is a field
  * that stands in for an absent optional one, whose name it has with one changed character.
  */
 export function fields<R extends FieldShapes, O extends FieldShapes = Record<never, never>>(

@@ -31,7 +31,7 @@ export const ROLLUP_PLACED = noteKind({
 
 /**
  * Says that late rows have left the mean over time of some buckets an estimate. Its topic is
- * `<rollup>/<first bucket>/<last bucket>`, since earlier releases take only `true` in this store.
+ * `<rollup>/<first bucket>/<last bucket>`.
  */
 export const ROLLUP_DISORDER = noteKind({
   store: "$saguin/rollups",
@@ -166,12 +166,15 @@ export const SPARKPLUG_BIRTH = noteKind({
 export const SPARKPLUG_SESSION = noteKind({
   store: BIRTHS,
   topics: /^session\//,
-  shape: fields({}, {
-    bdSeq: text,
-    earlier: listOf(text),
-    ended: oneOf("died", "missed_birth"),
-    death: fields({ at: figure, seq: figure, lastAt: figure, hasGap: flag }),
-  }),
+  shape: fields(
+    {},
+    {
+      bdSeq: text,
+      earlier: listOf(text),
+      ended: oneOf("died", "missed_birth"),
+      death: fields({ at: figure, seq: figure, lastAt: figure, hasGap: flag }),
+    },
+  ),
   effect: "the device counts as alive, and its next death counts whatever its bdSeq",
 });
 
@@ -193,14 +196,17 @@ export const BIRTH_WAITS = noteKind({
 
 const reading = either(text, figure, flag);
 
-export const ALERT_MESSAGE = fields({
-  state: oneOf("firing", "resolved"),
-  rule: text,
-  topic: text,
-  value: either(reading, oneOf(null)),
-  since: text,
-  text,
-}, { by: text, title: text, broker: text, time: text });
+export const ALERT_MESSAGE = fields(
+  {
+    state: oneOf("firing", "resolved"),
+    rule: text,
+    topic: text,
+    value: either(reading, oneOf(null)),
+    since: text,
+    text,
+  },
+  { by: text, title: text, broker: text, time: text },
+);
 
 export const ALERT_CHANGE = noteKind({
   store: ALERT_NOTES,
@@ -234,9 +240,10 @@ export const ALERT_DEVICE = noteKind({
     waitHasEnded: flag,
     isExpected: flag,
     setTime: figure,
-    reset: fields({ to: figure, anchor: fields({ time: figure, at: figure }) }, {
-      isConfirmed: flag,
-    }),
+    reset: fields(
+      { to: figure, anchor: fields({ time: figure, at: figure }) },
+      { isConfirmed: flag },
+    ),
     resentUpTo: figure,
     metAt: figure,
     isDead: flag,
@@ -247,12 +254,10 @@ export const ALERT_DEVICE = noteKind({
     outcome: text,
     announced: ALERT_MESSAGE,
     aliases: listOf(text),
-    periods: fields({}, {
-      heardAt: figure,
-      changedAt: figure,
-      beganAt: figure,
-      announcedAt: figure,
-    }),
+    periods: fields(
+      {},
+      { heardAt: figure, changedAt: figure, beganAt: figure, announcedAt: figure },
+    ),
     mute: fields({ until: figure, from: figure, forMs: figure, ofRule: flag }),
     firedText: either(text, oneOf(null)),
     lastTold: text,

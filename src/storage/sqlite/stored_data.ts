@@ -27,7 +27,7 @@ import {
   sizeOf,
 } from "./workers/connection/connection.ts";
 import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/connection/opening.ts";
-import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema/schema.ts";
+import { CHECKED_SCHEMA, createSchema, schemaVersion } from "./workers/schema/schema.ts";
 import { cached, iterate } from "./workers/connection/statements.ts";
 import { hasTable, openPart } from "./workers/schema/upgrade.ts";
 import { refuseForeignLog } from "../damage/files/foreign_log.ts";
@@ -157,7 +157,7 @@ export class SqliteStoredData implements StoredData {
       createIngestTables(copy, request.ingest);
       new IngestRows(copy, request.ingest);
     }
-    if (request.isOpen || schemaVersion(file) !== SCHEMA_VERSION) return Promise.resolve();
+    if (request.isOpen || schemaVersion(file) < CHECKED_SCHEMA) return Promise.resolve();
     // A damaged page stops a start only where the start reads.
     contentsOf(file, channels, request.stores);
     for (const table of SESSION_TABLES) {

@@ -64,7 +64,7 @@ export function readFigures(
     const count = numbers[at];
     if (!(count > 0)) return undefined;
     const [sum, min, max] = [numbers[at + 1], numbers[at + 2], numbers[at + 3]];
-    // An older broker leaves the mean of a bucket as it was, when it changes the other figures.
+    // A stored mean that lies outside the range was not updated together with the other figures.
     const isEstimate = typeof held !== "number" || held < min || held > max;
     return {
       count,

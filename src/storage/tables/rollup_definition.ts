@@ -27,7 +27,7 @@ export function definitionOf(of: string, { every, timeZone, time, by, values }: 
   return JSON.stringify({ of, every, time_zone: timeZone, time, by, values });
 }
 
-/** Empty lists are left out, because older brokers compare the text with that of `definitionOf`. */
+/** Empty lists are left out, because the stored text is compared with that of `definitionOf`. */
 function textOf({ unfilled, removed, ...rest }: RollupDefinition): string {
   return JSON.stringify({
     ...rest,

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { hasHistory } from "../../support/releases.ts";
 import {
-  flagsAllAfter,
   flagsFollowTheModel,
   marksInOverfullStorage,
   runsEveryJobAfterRestart,
@@ -17,12 +15,6 @@ Deno.test("A58 on PostgreSQL, a worker without retries runs 50 of 50 jobs after 
 
 Deno.test("A58 on PostgreSQL, no message comes a second time without the flag", () =>
   flagsFollowTheModel(options));
-
-Deno.test({
-  name: "A58 on PostgreSQL, every message is flagged after 0.4.0 has run in between",
-  ignore: !hasHistory(),
-  fn: () => flagsAllAfter("0ae012c6", options()),
-});
 
 Deno.test("A58 a schema above its max_bytes starts with marks, and stops cleanly", () =>
   marksInOverfullStorage(options()));

@@ -304,7 +304,7 @@ Deno.test("the checker finds a damaged page, another version and what is no data
     const [version, ...more] = (await check(file)).findings;
     assert.match(
       version,
-      /^\S+a\.db: schema version 19 \(created by saguin 0123456789ab at .*reads version 20 to 22$/,
+      /^\S+a\.db: schema version 19 \(created by saguin 0123456789ab at .*reads version 20 to 23$/,
     );
     assert.deepEqual(more, []);
     Deno.writeTextFileSync(file, "text".repeat(2_000));

@@ -69,7 +69,7 @@ const SAMPLES = samples();
 const NOT_EXPORTED = ["bridge", "clientId", "groupCopy", "onlyFor"];
 
 /** The number of a message's fields, by the snapshot format. Never change a released entry. */
-const FIELDS_OF_FORMAT = { 23: 12 };
+const FIELDS_OF_FORMAT = { 25: 12 };
 
 const RELEASE = "schema-22-391b364c";
 

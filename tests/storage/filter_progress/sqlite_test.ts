@@ -1,13 +1,8 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { backUp } from "../../../src/storage/backup/copy.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
-import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
 import { checkAtStart } from "../../../src/storage/sqlite/workers/connection/start_check.ts";
-import { hasProgressColumn } from "../../../src/storage/sqlite/workers/schema/progress_column.ts";
-import { createSchema } from "../../../src/storage/sqlite/workers/schema/schema.ts";
-import { PositionRows } from "../../../src/storage/sqlite/workers/writes/position_rows.ts";
 import { openDatabase } from "../../support/database.ts";
 import { check } from "../check/support.ts";
 import { PROGRESS_UP_TO_9 } from "../conformance/positions.ts";
@@ -50,22 +45,6 @@ function garble(path: string, text: string, byte: number): void {
 
 progressScript("sqlite", open);
 
-Deno.test("positions are saved after a rollback has taken the new column away", () => {
-  using database = new DatabaseSync(":memory:");
-  createSchema(database, "", 0n);
-  const rows = new PositionRows(database);
-  database.exec("BEGIN");
-  rows.savePosition("events", WHOLE);
-  database.exec("ROLLBACK");
-  rows.savePosition("events", PLAIN);
-  assert.equal(hasProgressColumn(database), false);
-  rows.savePosition("events", WHOLE);
-  assert.match(
-    database.prepare("SELECT filter_progress AS text FROM positions").get().text,
-    /b\/#/,
-  );
-});
-
 Deno.test("a garbled position that is moved back has empty progress", async () => {
   await using opened = await filled(open());
   opened.sql("UPDATE positions SET offset = 6");
@@ -73,13 +52,11 @@ Deno.test("a garbled position that is moved back has empty progress", async () =
   assert.deepEqual(await read(opened), EMPTIED);
 });
 
-Deno.test("progress moves to snapshots and back, and only its file has the new format", async () => {
+Deno.test("progress moves to snapshots and back", async () => {
   await using opened = await filled(open());
   await opened.stop();
   const folder = `${opened.directory}/snapshots`;
   await sqliteToSnapshots(opened.path, folder, STAMP, new RecordedReport());
-  const formatOf = (name) => openFile(Deno.readFileSync(`${folder}/${name}.snapshot`)).format;
-  assert.deepEqual(["events", "audit"].map(formatOf), [24, 23]);
   assert.deepEqual(await opened.findings(folder), []);
   await snapshotsToSqlite(folder, opened.copy, STAMP, new RecordedReport());
   await opened.restart(opened.copy);

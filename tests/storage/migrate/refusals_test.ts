@@ -130,11 +130,11 @@ Deno.test("a database of another version is refused with its version and its bui
     assert.equal(
       await refused("old.db"),
       "old.db: schema version 5 (created by saguin 0123456789ab at 2026-01-01T00:00:00Z); " +
-        "this broker reads version 20 to 22",
+        "this broker reads version 20 to 23",
     );
     assert.equal(
       await refused("foreign.db"),
-      "foreign.db: holds tables and states no schema version; this broker reads version 20 to 22",
+      "foreign.db: holds tables and states no schema version; this broker reads version 20 to 23",
     );
   }));
 

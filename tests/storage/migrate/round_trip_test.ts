@@ -291,6 +291,7 @@ Deno.test("positions that a start would drop are carried", () =>
         beyond: null,
         checksum: BigInt(positionChecksum(1, 1n, null)),
         offset_copy: 1n,
+        filter_progress: null,
       }],
     );
   }));

@@ -201,25 +201,12 @@ export const SAMPLES: readonly Sample[] = [
     { end: 2, witness: 7 },
     { end: 2, lines: { digests: "q83vASNFZ4k-", lowest: 5, highest: 5 } },
   ),
-  samples(broker.IMPORTED_OFFSETS, "log", [], [[1, 4]]),
-  samples(
-    broker.TAIL_FILTERS,
-    "filters",
-    [],
-    [{
-      channel: "orders",
-      provider: "disk",
-      own: ["orders/#"],
-      ceded: ["orders/state"],
-    }],
-  ),
   samples(
     broker.PLACEMENTS,
     "placements/orders",
     [{ filters: ["orders/#"], offset: 1 }],
     [{ filters: ["orders/#"], offset: 7, at: 1_800_000_000_000 }],
   ),
-  samples(broker.PLACED_READER, "placed/orders/aGFzaA", { until: 7 }),
   samples(
     broker.REFUSED_PROGRESS,
     "progress/log/aGFzaA",

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describeNeeds } from "../../../src/storage/damage/salvage/report.ts";
 import { answerSalvage, type SalvageNews } from "../../../src/storage/damage/recovery/worker.ts";
-import { addChecksumColumns } from "../../../src/storage/sqlite/checksums/columns.ts";
+import { addLastColumns } from "../../../src/storage/sqlite/tables/appended_columns.ts";
 import { positionChecksum } from "../../../src/storage/sqlite/checksums/positions.ts";
 import { runToEnd } from "../../support/broker_process.ts";
 import { openDatabase, zeroPage } from "../../support/database.ts";
@@ -31,8 +31,10 @@ const position = (reader: string, offset: number, beyond = "NULL") =>
   "INSERT INTO positions (channel, reader, offset, expiry, last_seen, beyond) " +
   `VALUES ('log', '${reader}', ${offset}, 0, 1, ${beyond})`;
 
-const note = (topic: string, value: object | string) =>
-  `CREATE TEMP TABLE copy AS SELECT * FROM latest_values WHERE channel = 'state' LIMIT 1;
+const note = (
+  topic: string,
+  value: object | string,
+) => `CREATE TEMP TABLE copy AS SELECT * FROM latest_values WHERE channel = 'state' LIMIT 1;
   UPDATE copy SET channel = '$saguin/bridges', topic = '${topic}', offset = 900,
     payload = CAST('${JSON.stringify(value)}' AS BLOB);
   INSERT INTO latest_values SELECT * FROM copy`;
@@ -99,7 +101,7 @@ Deno.test("S366 a lost or garbled position makes no record count as delivered", 
   {
     using database = openDatabase(raised.damaged);
     database.exec("BEGIN");
-    addChecksumColumns(database, ["positions"]);
+    addLastColumns(database, { positions: ["checksum INTEGER", "offset_copy INTEGER"] });
     database.exec("COMMIT");
   }
   const checksum = positionChecksum(205, 1n, null);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { openDatabase } from "../../support/database.ts";
 import { insertWithChecksum } from "../../../src/storage/sqlite/checksums/tables.ts";
-import { addChecksumColumns } from "../../../src/storage/sqlite/checksums/columns.ts";
+import { addLastColumns } from "../../../src/storage/sqlite/tables/appended_columns.ts";
 import { query } from "../../upgrade/contents.ts";
 import { change, salvaged, stored } from "./support.ts";
 
@@ -13,7 +13,7 @@ Deno.test("S344 a salvage keeps a record that passes its checksum, although it e
   {
     using database = openDatabase(site.damaged);
     database.exec("BEGIN");
-    addChecksumColumns(database);
+    addLastColumns(database, { records: ["checksum INTEGER"] });
     const { checksum: _, ...like } = database.prepare(
       "SELECT *, 1 AS timestamp FROM records WHERE channel = 'events'",
       { readBigInts: true },

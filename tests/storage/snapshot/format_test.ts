@@ -103,9 +103,9 @@ Deno.test("S53 a file is refused by the first thing that is wrong with it", () =
   assert.equal(
     open(file(FileKind.Channels, [], 20, "deadbeef")),
     "is in format 20, written by saguin deadbeef at 2026-01-01T00:00:00.000Z; this broker reads " +
-      "format 21, 22, 23, 24: drain the provider with the build that wrote it",
+      "format 21, 22, 23, 24, 25: drain the provider with the build that wrote it",
   );
-  assert.match(open(file(FileKind.Manifest, [], 25)), /is in format 25/);
+  assert.match(open(file(FileKind.Manifest, [], 26)), /is in format 26.*: start the newer saguin/);
   assert.match(open(file(FileKind.Manifest, [])), /holds a manifest where channels should be/);
   assert.match(open(file(FileKind.Sessions, [])), /holds sessions where channels should be/);
   assert.match(open(file(9, [])), /is of an unknown kind, 9/);

@@ -44,10 +44,10 @@ function query(filePath: string, sql: string): Record<string, unknown>[] {
   }
 }
 
-Deno.test("a new file has its tables, all STRICT, at user_version 22", () =>
+Deno.test("a new file has its tables, all STRICT, at user_version 23", () =>
   inTempDir(async (file) => {
     await withProvider(file, [], () => Promise.resolve());
-    assert.deepEqual(query(file, "PRAGMA user_version"), [{ __proto__: null, user_version: 22 }]);
+    assert.deepEqual(query(file, "PRAGMA user_version"), [{ __proto__: null, user_version: 23 }]);
     const tables = query(
       file,
       "SELECT name, strict FROM pragma_table_list WHERE schema = 'main' AND name NOT LIKE 'sqlite_%'",
@@ -112,7 +112,7 @@ Deno.test("another version is refused with its version, its build and its day, a
     assert.equal(
       await refusal(file),
       "storage FILE: schema version 19 (created by saguin 0123456789ab at 2023-11-14T22:13:20Z); " +
-        "this broker reads version 20 to 22",
+        "this broker reads version 20 to 23",
     );
     assert.deepEqual(Deno.readFileSync(file), before);
     assert.deepEqual(names(dir), ["plant.db"]);
@@ -129,7 +129,7 @@ Deno.test("a file with a log beside it is refused without taking the log in", ()
     const log = Deno.readFileSync(`${file}.copy-wal`);
     assert.match(
       await refusal(`${file}.copy`),
-      /^storage FILE: schema version 7 \(not created by saguin\); this broker reads version 20 to 22$/,
+      /^storage FILE: schema version 7 \(not created by saguin\); this broker reads version 20 to 23$/,
     );
     assert.deepEqual(Deno.readFileSync(`${file}.copy`), before);
     assert.deepEqual(Deno.readFileSync(`${file}.copy-wal`), log);
@@ -140,7 +140,7 @@ Deno.test("tables without a version are refused", () =>
     query(file, "CREATE TABLE notes (a)");
     assert.equal(
       await refusal(file),
-      "storage FILE: holds tables and states no schema version; this broker reads version 20 to 22",
+      "storage FILE: holds tables and states no schema version; this broker reads version 20 to 23",
     );
   }));
 

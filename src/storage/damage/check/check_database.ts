@@ -18,7 +18,7 @@ import { type CheckedChannel, type CheckedLog, movedMessageOf, OffsetCheck } fro
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkedRows, eachRow } from "./each_row.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
-import { checkNoteRows } from "./notes.ts";
+import { checkNoteRows, NoteCheck } from "./notes.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { SegmentCheck } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
@@ -95,10 +95,12 @@ class DatabaseCheck {
     for (const table of [...Object.values(TABLES), "positions", "held_publishes"]) {
       this.#checkOwners(table);
     }
-    const hasFailed = checksums && checkChecksums(this.database, this.report);
+    const notes = new NoteCheck(this.report);
+    // A backup with a garbled user would not start.
+    const hasFailed = checkChecksums(this.database, this.report, notes, !checksums);
     this.#checkDeadLetters(channels);
     reportProgressFaults(neededProgressRepairs(this.database), this.report);
-    checkNoteRows(this.database, this.report);
+    checkNoteRows(this.database, notes);
     checkAmqpTables(this.database, this.report);
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);
     this.report.progress("sessions");

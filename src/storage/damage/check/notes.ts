@@ -8,17 +8,24 @@ import { CheckFindings, type CheckReport, survivableOf } from "./report.ts";
 export class NoteCheck {
   readonly #refused: CheckFindings;
   readonly #passed: CheckFindings;
+  /** A note may fail both its checksum and its shape. */
+  readonly #reported = new Set<string>();
 
   constructor(report: CheckReport, about = "the database") {
     this.#refused = new CheckFindings(report, about);
     this.#passed = new CheckFindings(survivableOf(report), about);
   }
 
-  see(store: string, value: StoredValueText): void {
+  /** Returns true if the value is a garbled note. */
+  see(store: string, value: StoredValueText): boolean {
     const kind = garbledKind(store, value);
-    if (kind === undefined) return;
+    if (kind === undefined) return false;
+    const key = `${store} ${value.topic}`;
+    if (this.#reported.has(key)) return true;
+    this.#reported.add(key);
     (kind.guards === "rights" ? this.#refused : this.#passed)
       .add(`has a garbled note in ${store}`, `${value.topic}; ${kind.effect}`);
+    return true;
   }
 
   end(): void {
@@ -27,8 +34,7 @@ export class NoteCheck {
   }
 }
 
-export function checkNoteRows(database: DatabaseSync, report: CheckReport): void {
-  const check = new NoteCheck(report);
+export function checkNoteRows(database: DatabaseSync, check: NoteCheck): void {
   for (const row of checkedRows<StoredValueText & { channel: string }>(database, SELECT_NOTES)) {
     // The check of the pages reports a cell of another type.
     if (row.payload instanceof Uint8Array) check.see(row.channel, row);

@@ -34,8 +34,8 @@ export function hasForeignLog(path: string): boolean {
 }
 
 /**
- * Releases up to 0.4.0 went on with the log that they found beside a backup, so a kill left their
- * own commits in it. A file's times are only a hint, and so the two must also fit together.
+ * Early brokers went on with the log that they found beside a backup, so a kill left their own
+ * commits in it. A file's times are only a hint, and so the two must also fit together.
  */
 function hasAdoptedLog(path: string): boolean {
   const log = `${path}-wal`;

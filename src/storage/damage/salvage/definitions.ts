@@ -7,8 +7,8 @@ import { isInSchema } from "../../sqlite/tables/index_list.ts";
 import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
 import {
   createOldestTables,
-  isGarbledDefinition,
   OLDEST_SCHEMA,
+  ungarbledDefinition,
   upgradeSchema,
 } from "../../sqlite/workers/schema/schema.ts";
 import { hasTable, partFault, runSteps } from "../../sqlite/workers/schema/upgrade.ts";
@@ -20,12 +20,7 @@ import {
 } from "./damaged_file.ts";
 import { RangeReader, type RangeSource } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
-import { addChecksumColumns, GUARDED_TABLES } from "../../sqlite/checksums/columns.ts";
 import { FailedReads, isUnreadable } from "./failed_reads.ts";
-import {
-  addProgressColumn,
-  matchProgressColumn,
-} from "../../sqlite/workers/schema/progress_column.ts";
 
 const AMQP_TABLE = /^(amqp_(exchange|queue|bind|msg)$|saguin_amqp_)/;
 
@@ -57,21 +52,16 @@ export class SalvagedSchema {
       for (const statement of AMQP_TABLES.tables) target.prepare(statement).run();
       runSteps(target, AMQP_TABLES.steps, 1, undefined);
     }
-    addChecksumColumns(target, GUARDED_TABLES);
-    const positions = objects.find(({ name }) => name === "positions")?.sql;
-    if (positions) matchProgressColumn(target, positions);
-    // Rows that have lost their definition may have the column.
-    else addProgressColumn(target);
     const own = objectsOf({ database: target, failedReads: new FailedReads() }).objects;
     this.ownTables = new Set(own.map(({ table }) => table));
     this.whole = whole;
     const ownSql = new Map(own.map(({ name, sql }) => [name, sql ?? undefined]));
-    const isGarbled = ({ name, sql }: SchemaObject) =>
-      sql !== null && isGarbledDefinition(sql, ownSql.get(name));
+    const ungarbled = ({ name, sql }: SchemaObject) =>
+      sql === null ? undefined : ungarbledDefinition(sql, ownSql.get(name));
     this.#objects = objects.filter(({ name }) => !name.startsWith(SCAFFOLD))
-      .map((object) => isGarbled(object) ? { ...object, sql: ownSql.get(object.name)! } : object);
+      .map((object) => ({ ...object, sql: ungarbled(object) ?? object.sql }));
     if (!whole) this.#findLost(own);
-    if (!whole || objects.some(isGarbled)) {
+    if (!whole || objects.some(ungarbled)) {
       const ofType = (wanted: string) => this.#objects.filter(({ type }) => type === wanted);
       file.redefine([...ofType("table"), ...ofType("index")]);
     }

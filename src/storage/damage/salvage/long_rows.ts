@@ -54,7 +54,8 @@ export class LongRowEnds {
         file.unlessUnreadable(() => cached(file.database, select, "bigints").get(id)!.sum),
       );
     }
-    if (table === "latest_values" && cell("checksum_offset") !== cell("offset")) return false;
+    // As in `VALUE_CHECKSUM`, such a checksum is that of an earlier value.
+    if ((cell("checksum_offset") ?? cell("offset")) !== cell("offset")) return false;
     return MESSAGE_TABLES.some((name) => name === table) && Boolean(cell("checksum"));
   }
 

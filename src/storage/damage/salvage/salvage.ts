@@ -21,7 +21,7 @@ import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
 import { rightsAtRisk } from "./rights.ts";
 import { raiseSequences } from "./sequences.ts";
 import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy.ts";
-import { MESSAGE_TABLES } from "../../sqlite/checksums/columns.ts";
+import { MARK_UNSUMMED_NOTES, MESSAGE_TABLES } from "../../sqlite/checksums/columns.ts";
 import { failedMessages } from "../../sqlite/checksums/tables.ts";
 import { FailureHasPassed } from "./failed_reads.ts";
 import { pauseThread } from "../files/second_read.ts";
@@ -184,6 +184,7 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   noteSalvageForBridges(salvaging, ingestTables);
   dropDoubtfulReceipts(salvaging, ingestTables);
   target.prepare(`DROP TABLE ${MISSING}`).run();
+  target.prepare(MARK_UNSUMMED_NOTES).run();
   findNeeds(salvaging);
   definitions.finish();
   return rights;

@@ -12,8 +12,7 @@ export const PROGRESS_COLUMN = "filter_progress";
 export const POSITIONS_WITH_PROGRESS =
   "positions NATURAL LEFT JOIN (SELECT CAST(NULL AS TEXT) AS filter_progress) AS absent";
 
-export const WHOLE_POSITIONS =
-  `SELECT ${POSITION_COLUMNS}, filter_progress FROM ${POSITIONS_WITH_PROGRESS}`;
+export const WHOLE_POSITIONS = `SELECT ${POSITION_COLUMNS}, filter_progress FROM positions`;
 
 const STAMP = `(last_seen || ':' || (last_seen % ${STAMP_MODULUS}) || ' ')`;
 

@@ -1,8 +1,8 @@
 /**
  * A stop number is a number with a name, which a clean stop leaves for the next start. It is true only until a
- * broker runs on the data again, also one of a release that knows no stop numbers.
+ * broker runs on the data again.
  *
- * So it is stored as the position of a session that has ended, which every release deletes
+ * So it is stored as the position of a session that has ended, which every start deletes
  * before it accepts a client. A position must lie within its log, which is empty here, so the number
  * is part of the reader's name.
  */

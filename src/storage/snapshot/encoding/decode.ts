@@ -18,7 +18,6 @@ import {
   HAS_PREFETCH,
   IN_FLIGHT_STATES,
   type ManifestEntry,
-  PROGRESS_FORMAT,
   SnapshotFault,
   STORE_KINDS,
 } from "./format.ts";
@@ -111,7 +110,7 @@ export function decodePosition(from: ByteReader): Position {
     expiry: from.u32(),
     lastSeen: from.time(),
     ...rangesField(from.format >= 22 ? from.list(8, () => from.offset()) : undefined),
-    ...from.format >= PROGRESS_FORMAT && from.optional(() => ({ filterProgress: progress(from) })),
+    ...from.format >= 24 && from.optional(() => ({ filterProgress: progress(from) })),
   };
 }
 

@@ -20,11 +20,9 @@ import {
 } from "../../record.ts";
 import type { ByteWriter } from "./byte_writer.ts";
 import {
-  FORMAT_VERSION,
   HAS_PREFETCH,
   IN_FLIGHT_STATES,
   type ManifestEntry,
-  PROGRESS_FORMAT,
   STORE_KINDS,
   WILL_SUFFIX,
 } from "./format.ts";
@@ -32,12 +30,6 @@ import { progressJson } from "../../sessions/progress_text.ts";
 
 /** A channel whose oldest records may already be encoded, in `packed`. */
 export type EncodedChannel = ChannelImage & Pick<ChannelSnapshot, "packed">;
-
-/** Returns the format in which `encodeChannels` writes these channels. */
-export function formatOfChannels(channels: readonly EncodedChannel[]): number {
-  const hasProgress = channels.some(({ positions }) => positions.some((it) => it.filterProgress));
-  return hasProgress ? PROGRESS_FORMAT : FORMAT_VERSION;
-}
 
 /**
  * Yields whenever `out` is full, so that the caller can write and empty it. A file of any size
@@ -47,7 +39,6 @@ export function* encodeChannels(
   out: ByteWriter,
   channels: readonly EncodedChannel[],
 ): Generator<void> {
-  const format = formatOfChannels(channels);
   out.u32(channels.length);
   for (const channel of channels) {
     out.text(channel.name);
@@ -74,7 +65,7 @@ export function* encodeChannels(
     if (channel.kind === "append") {
       out.u32(channel.positions.length);
       for (const position of channel.positions) {
-        encodePosition(out, position, format);
+        encodePosition(out, position);
         if (out.full) yield;
       }
     }
@@ -173,7 +164,7 @@ function encodeJob(out: ByteWriter, job: Job): void {
   out.time(job.lastDelivered);
 }
 
-function encodePosition(out: ByteWriter, position: Position, format: number): void {
+function encodePosition(out: ByteWriter, position: Position): void {
   out.text(position.reader);
   out.offset(position.offset);
   out.u32(position.expiry);
@@ -181,7 +172,7 @@ function encodePosition(out: ByteWriter, position: Position, format: number): vo
   const { acknowledgedRanges = [] } = position;
   out.u32(acknowledgedRanges.length);
   for (const length of acknowledgedRanges) out.offset(length);
-  if (format >= PROGRESS_FORMAT) optional(out, progressJson(position), (json) => out.text(json));
+  optional(out, progressJson(position), (json) => out.text(json));
 }
 
 function encodeHold(out: ByteWriter, hold: Hold): void {

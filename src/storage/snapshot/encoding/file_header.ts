@@ -18,11 +18,11 @@ import {
   WRITTEN_AT_AT,
 } from "./format.ts";
 
-export function headerBytes(header: Header, format = FORMAT_VERSION): Uint8Array {
+export function headerBytes(header: Header): Uint8Array {
   const bytes = new Uint8Array(BODY_AT);
   const view = new DataView(bytes.buffer);
   bytes.set(MAGIC);
-  view.setUint32(VERSION_AT, format, true);
+  view.setUint32(VERSION_AT, FORMAT_VERSION, true);
   bytes[KIND_AT] = header.kind;
   new TextEncoder().encodeInto(header.writer, bytes.subarray(WRITER_AT, WRITER_AT + WRITER_BYTES));
   view.setBigInt64(WRITTEN_AT_AT, header.writtenAt, true);
@@ -73,7 +73,9 @@ export function readHeader(
     throw new SnapshotFault(
       `is in format ${version}, written by saguin ${writer} at ${moment(writtenAt)}; ` +
         `this broker reads format ${FORMATS.join(", ")}: ` +
-        "drain the provider with the build that wrote it",
+        (version > FORMAT_VERSION
+          ? "start the newer saguin that wrote it, or restore a backup from before its upgrade"
+          : "drain the provider with the build that wrote it"),
     );
   }
   const found = file[KIND_AT];

@@ -13,10 +13,10 @@ export const FORMATS: readonly number[] = [
   22, // Adds acknowledged ranges to positions, and logins to sessions.
   23, // The broadcast log may hold payloads that sessions share. Subscriptions may have a prefetch.
   24, // Adds the progress of filters to positions.
+  25, // The same layout. An older broker would misread the notes, or miss some that it relies on.
 ];
-/** A file is written in this format, which release 0.7.0 reads, unless it needs the next. */
-export const FORMAT_VERSION = 23;
-export const PROGRESS_FORMAT = 24;
+/** Every file is written in this format. */
+export const FORMAT_VERSION = FORMATS.at(-1)!;
 
 /** If this bit is set in a subscription's QoS byte, the next field is the prefetch count. */
 export const HAS_PREFETCH = 4;
@@ -70,6 +70,6 @@ export const IN_FLIGHT_STATES = ["sent", "received"] as const;
 
 /**
  * A record has no field for the flag of a Will, so its `bridge` ends with this text, which no real
- * one does. Version 0.4.0 reads it as a trail of brokers, and still forwards the message.
+ * one does.
  */
 export const WILL_SUFFIX = "@(Will)";

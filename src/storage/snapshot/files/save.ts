@@ -11,7 +11,6 @@ import {
   type EncodedChannel,
   encodeManifest,
   encodeSessions,
-  formatOfChannels,
 } from "../encoding/encode.ts";
 import { headerBytes } from "../encoding/file_header.ts";
 import {
@@ -72,7 +71,7 @@ export class SnapshotWriter {
 
   channels(file: string, channels: readonly EncodedChannel[]): Promise<void> {
     const encode = (out: ByteWriter) => encodeChannels(out, channels);
-    return this.#write(file, FileKind.Channels, encode, formatOfChannels(channels));
+    return this.#write(file, FileKind.Channels, encode);
   }
 
   /** Save the broadcast log first, because a start fails if it finds the sessions without it. */
@@ -85,9 +84,8 @@ export class SnapshotWriter {
     file: string,
     kind: FileKind,
     encode: (out: ByteWriter) => Generator<void>,
-    format?: number,
   ) {
-    return writeFile(this.directory, this.#names, file, kind, this.stamp, encode, format);
+    return writeFile(this.directory, this.#names, file, kind, this.stamp, encode);
   }
 }
 
@@ -156,7 +154,6 @@ async function writeFile(
   kind: FileKind,
   { writtenAt, revision }: Stamp,
   encode: (out: ByteWriter) => Generator<void>,
-  format: number | undefined,
 ): Promise<void> {
   const temporary = temporaryFile(file);
   const created = await directory.create(temporary);
@@ -177,7 +174,7 @@ async function writeFile(
         checksum = crc32c(piece, checksum);
         writing = heard(created.write(piece));
       };
-      out.raw(headerBytes({ kind, writer: revision, writtenAt }, format));
+      out.raw(headerBytes({ kind, writer: revision, writtenAt }));
       for (const _ of encode(out)) await flush();
       await flush();
       out.u32(checksum);

@@ -7,7 +7,6 @@
  * costs as much as hashing a hundred bytes here.
  */
 import { zlib } from "../../../platform/late_modules.ts";
-import { RETAINED } from "../../contract.ts";
 import { FNV_BASIS, withNumber, withText } from "../../hashes/fnv.ts";
 import type { Offset } from "../../record.ts";
 import type { MessageRow, Unpacker } from "../../database/requests/packing.ts";
@@ -83,14 +82,6 @@ export function amqpChecksum(
 
 export function bodyChecksum(id: number, body: Uint8Array): number {
   return withBytes(withNumber(FNV_BASIS, id), body);
-}
-
-/**
- * The broker's notes have no checksum, and their store has its own rule for a garbled one. Release
- * 0.4.0 rewrites a note in place, which would look like damage after a return to this version.
- */
-export function valuesHaveChecksums(channel: string): boolean {
-  return channel === RETAINED || !channel.startsWith("$");
 }
 
 function withBytes(hash: number, bytes: Uint8Array): number {

@@ -1,13 +1,13 @@
 /**
  * Guards stored positions, because a garbled one could make its reader skip records. Each has a copy of
- * its offset, and a checksum in two halves. The upper half covers that copy and `last_seen`, which
- * release 0.4.0 changes whenever it advances a position. The lower half covers the acknowledged ranges.
+ * its offset, and a checksum in two halves. The upper half covers that copy and `last_seen`, and the lower
+ * half the acknowledged ranges. Only a position whose upper half fits is checked, so a copy that is itself
+ * garbled or outdated moves nobody back.
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Offset } from "../../record.ts";
 import { textChecksum } from "../../hashes/fnv.ts";
 import { EMPTY_PROGRESS } from "../../sessions/progress_text.ts";
-import { hasProgressColumn } from "../workers/schema/progress_column.ts";
 
 const HALF = 2 ** 23;
 
@@ -32,11 +32,10 @@ export function positionChecksum(
  */
 export function restorePositions(database: DatabaseSync): number {
   defineGarbledTest(database);
-  const changes = ["offset = min(offset, offset_copy)", "beyond = NULL", "checksum = NULL"];
-  if (hasProgressColumn(database)) {
-    changes.push(`filter_progress = iif(filter_progress IS NULL, NULL, '${EMPTY_PROGRESS}')`);
-  }
-  const restore = database.prepare(`UPDATE positions SET ${changes} WHERE ${TO_RESTORE}`);
+  const restore = database.prepare(
+    `UPDATE positions SET offset = min(offset, offset_copy), beyond = NULL, checksum = NULL,
+      filter_progress = iif(filter_progress IS NULL, NULL, '${EMPTY_PROGRESS}') WHERE ${TO_RESTORE}`,
+  );
   return Number(restore.run().changes);
 }
 

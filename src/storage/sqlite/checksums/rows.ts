@@ -1,8 +1,10 @@
 /** Tests the rows that a storage thread has read, and tells the main thread of those that fail. */
 import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
 import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
-import { type MessageRow, TOPIC_COLUMN } from "../../database/requests/packing.ts";
+import { type MessageRow, PAYLOAD_COLUMN, TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import { ERASED_TOPIC, LOST_MARK } from "../../logs/erased.ts";
+import { GARBLED_NOTE } from "../../notes/kind.ts";
+import { holdsNotes } from "../../notes/rows.ts";
 import { amqpChecksum, bodyChecksum, rowChecksum, topicPasses } from "./checksum.ts";
 import type { Offset } from "../../record.ts";
 import { AFTER_MESSAGE, NULLABLE_COLUMNS } from "../../database/columns/message_sql.ts";
@@ -113,10 +115,16 @@ function isSoundMessage(channel: string, row: MessageRow): boolean {
   return false;
 }
 
-export function isSoundValue(channel: string, row: MessageRow): boolean {
-  if (rowPasses(channel, row)) return true;
+/**
+ * Returns undefined for a value that fails. A note that fails comes as a garbled one instead, since its
+ * owner must not take it for absent. That would free the name of a disabled user, for example.
+ */
+export function checkedValue(channel: string, row: MessageRow): MessageRow | undefined {
+  if (rowPasses(channel, row)) return row;
+  if (holdsNotes(channel)) {
+    return withoutContent(row).with(PAYLOAD_COLUMN, GARBLED_NOTE) as MessageRow;
+  }
   reportFailedChecksum(nameOfValue(channel, row[TOPIC_COLUMN]));
-  return false;
 }
 
 function areTexts(one: unknown, two: unknown): boolean {

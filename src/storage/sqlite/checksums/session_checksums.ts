@@ -1,6 +1,6 @@
 /**
- * The checksums of Wills and of the filters of subscriptions. Each is the last key of the row's JSON,
- * which release 0.4.0 ignores, and drops or keeps together with what it covers.
+ * The checksums of Wills and of the filters of subscriptions. Each is the last key of the row's JSON.
+ * A row without that key is unchecked.
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Fault } from "../../damage/check/faults.ts";

@@ -4,7 +4,7 @@ import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
 import { type MessageRow, PAYLOAD_COLUMN } from "../../database/requests/packing.ts";
 import { iterate } from "../workers/connection/statements.ts";
 import { columnsOfTable, hasTable } from "../workers/schema/upgrade.ts";
-import { amqpChecksum, bodyChecksum, messageChecksum, valuesHaveChecksums } from "./checksum.ts";
+import { amqpChecksum, bodyChecksum, messageChecksum } from "./checksum.ts";
 import {
   bodyChecksumOf,
   hasChecksums,
@@ -30,6 +30,7 @@ import {
   nameOfWill,
 } from "./session_checksums.ts";
 import { faultSql } from "../../damage/check/faults.ts";
+import { USER_NOTES } from "../../notes/rows.ts";
 import { positionChecksum } from "./positions.ts";
 import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../errors/damage.ts";
@@ -79,13 +80,20 @@ export interface FailedMessage {
   readonly name: string;
 }
 
-/** Reads every message. It tests the tables and not their indexes, which SQLite can check itself. */
-export function* failedMessages(database: DatabaseSync): Generator<FailedMessage> {
+/**
+ * Reads every message, or only the users. It tests the tables and not their indexes, which SQLite can check
+ * itself.
+ */
+export function* failedMessages(
+  database: DatabaseSync,
+  onlyUsers = false,
+): Generator<FailedMessage> {
   defineTests(database);
-  for (const table of MESSAGE_TABLES.filter((table) => hasChecksums(database, table))) {
+  const tables = onlyUsers ? ["latest_values"] as const : MESSAGE_TABLES;
+  for (const table of tables.filter((table) => hasChecksums(database, table))) {
     const [failureSql, ownerSql, keySql, nameOf] = TESTS[table];
     const fields = fieldsToRead(fieldsOfTable(table), columnsOfTable(database, table));
-    const condition = failureSql(fields);
+    const condition = (onlyUsers ? `channel = '${USER_NOTES}' AND ` : "") + failureSql(fields);
     const select = `SELECT rowid, ${ownerSql}, ${keySql} FROM ${table} WHERE ${condition}`;
     type Row = [bigint, SQLOutputValue, SQLOutputValue];
     for (const [rowid, owner, key] of iterate<Row>(database, select, [], "bigint arrays")) {
@@ -139,19 +147,36 @@ export function insertWithChecksum(
     const given = [slot("offset"), `CAST(${slot("last_seen")} AS TEXT)`, ...slots("beyond")];
     cells.set("checksum", `saguin_position_sum(${given})`).set("offset_copy", slot("offset"));
   } else if (hasChecksums(database, table)) {
-    define(database, "saguin_sum", messageChecksum);
-    define(database, "saguin_has_sums", valuesHaveChecksums);
     const offset = table === "held_publishes" ? "0" : slot("offset");
-    const given = slots(...SUMMED_COLUMNS);
-    const sum = `saguin_sum(${slot("channel")}, ${offset}, ${given})`;
-    if (table !== "latest_values") cells.set("checksum", sum);
-    else {
-      cells.set("checksum", `iif(saguin_has_sums(${slot("channel")}), ${sum}, NULL)`);
-      cells.set("checksum_offset", offset);
-    }
+    cells.set(
+      "checksum",
+      checksumSql(database, [slot("channel"), offset, ...slots(...SUMMED_COLUMNS)]),
+    );
   }
   const names = Array.from(cells.keys(), quoted);
   return `INTO ${quoted(table)} (${names}) VALUES (${[...cells.values()]})`;
+}
+
+/** Returns the assignments that give a stored value its checksum, also beside a new `payload`. */
+export function valueChecksumSql(database: DatabaseSync, payload = "payload"): string {
+  const cells = SUMMED_COLUMNS.map((column) =>
+    column === "payload" ? payload : column === "only_for" ? "NULL" : column
+  );
+  return `checksum = ${
+    checksumSql(database, ["channel", "offset", ...cells])
+  }, checksum_offset = NULL`;
+}
+
+/** Damage can give a cell any type. Such a row gets a checksum that it fails. */
+function checksumSql(database: DatabaseSync, cells: readonly string[]): string {
+  define(database, "saguin_sum", (...cells: Parameters<typeof messageChecksum>) => {
+    const [channel, , topic, id, headers, props, payload, onlyFor] = cells;
+    const texts = [channel, topic, id, headers ?? "", props ?? "", onlyFor ?? ""];
+    const isWhole = texts.every((text) => typeof text === "string") &&
+      payload instanceof Uint8Array;
+    return isWhole ? messageChecksum(...cells) : -1;
+  });
+  return `saguin_sum(${cells})`;
 }
 
 export function sumBodies(database: DatabaseSync): void {

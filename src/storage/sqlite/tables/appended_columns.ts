@@ -6,7 +6,7 @@
  * CREATE statement, as section 7 of https://sqlite.org/lang_altertable.html describes.
  */
 import type { DatabaseSync } from "node:sqlite";
-import { editSchema } from "./index_list.ts";
+import { editSchema, tableSql } from "./index_list.ts";
 
 /** SQLite's limit on the number of columns in one table. */
 const MOST_COLUMNS = 2_000;
@@ -39,9 +39,23 @@ export function appendColumns(database: DatabaseSync, additions: readonly NewCol
   );
 }
 
-/** Adds columns to a CREATE statement that ends with the table's primary key. */
-export function withLastColumns(sql: string, definitions: readonly string[]): string {
-  return sql.replace(/,\s*PRIMARY KEY \(/, `, ${definitions.join(", ")}$&`);
+/**
+ * Adds ordinary columns to tables whose CREATE statement ends with their primary key, in the caller's
+ * transaction. ALTER TABLE would read every row of a STRICT table.
+ * @param additions by table, such as `checksum INTEGER`. A column that exists is left out.
+ */
+export function addLastColumns(
+  database: DatabaseSync,
+  additions: Readonly<Record<string, readonly string[]>>,
+): void {
+  const find = database.prepare("SELECT 1 FROM pragma_table_info(?) WHERE name = ?");
+  const statements = Object.entries(additions).flatMap(([table, definitions]) => {
+    const missing = definitions.filter((each) => !find.get(table, each.split(" ")[0]));
+    if (missing.length === 0) return [];
+    const sql = tableSql(database, table);
+    return { table, sql: sql.replace(/,\s*PRIMARY KEY \(/, `, ${missing.join(", ")}$&`) };
+  });
+  rewriteTables(database, statements);
 }
 
 /**

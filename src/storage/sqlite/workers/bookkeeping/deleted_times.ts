@@ -6,6 +6,7 @@ import {
   type DeletedTimesRow,
 } from "../../../notes/deleted_times.ts";
 import type { Message } from "../../../record.ts";
+import { valueChecksumSql } from "../../checksums/tables.ts";
 import { cached } from "../connection/statements.ts";
 
 const STORE = `'${DELETED_TIMES.store}'`;
@@ -13,12 +14,11 @@ const OF_LOG = `channel = ${STORE} AND topic = ?1`;
 
 const SELECT = "SELECT floor, payload, CAST(timestamp AS INTEGER) AS timestamp " +
   `FROM channels LEFT JOIN latest_values ON ${OF_LOG} WHERE name = ?1`;
-const UPDATE = `UPDATE latest_values SET timestamp = ?2, payload = ?3 WHERE ${OF_LOG}`;
 const TAKE_OFFSET = `INSERT INTO channels VALUES (${STORE}, 'latest', 2, 1, 0) ` +
   "ON CONFLICT DO UPDATE SET next = next + 1";
 const INSERT = "INSERT INTO latest_values " +
-  "(channel, topic, offset, checksum_offset, message_id, timestamp, payload, retain, qos) " +
-  `SELECT name, ?1, next - 1, next - 1, '', ?2, ?3, 1, 1 FROM channels WHERE name = ${STORE}`;
+  "(channel, topic, offset, message_id, timestamp, payload, retain, qos) " +
+  `SELECT name, ?1, next - 1, '', ?2, ?3, 1, 1 FROM channels WHERE name = ${STORE}`;
 
 export function readDeletedTimes(database: DatabaseSync, log: string): DeletedTimesRow {
   const { floor, ...note } = cached(database, SELECT, "bigints").get(log) ?? {};
@@ -28,9 +28,17 @@ export function readDeletedTimes(database: DatabaseSync, log: string): DeletedTi
 
 export function writeDeletedTimes(database: DatabaseSync, note: Message): void {
   const values = [note.topic, note.timestamp, note.payload];
-  if (cached(database, UPDATE).run(...values).changes > 0) return;
+  const update = cached(
+    database,
+    `UPDATE latest_values SET timestamp = ?2, payload = ?3, ${
+      valueChecksumSql(database, "?3")
+    } WHERE ${OF_LOG}`,
+  );
+  if (update.run(...values).changes > 0) return;
   cached(database, TAKE_OFFSET).run();
   cached(database, INSERT).run(...values);
+  // The checksum covers the offset that the row has just got.
+  update.run(...values);
 }
 
 export function dropDeletedTimes(database: DatabaseSync, log: string): void {

@@ -1,4 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
+import { PROGRESS_COLUMN } from "../../../database/columns/progress_column.ts";
 import type { SelectedRow } from "../../../database/columns/row_mappers.ts";
 import {
   type ProgressRepair,
@@ -6,10 +7,10 @@ import {
   STORED_PROGRESS,
 } from "../../../database/start/progress_repairs.ts";
 import { cached, iterate } from "../connection/statements.ts";
-import { hasProgressColumn } from "../schema/progress_column.ts";
+import { columnsOfTable } from "../schema/upgrade.ts";
 
 export function neededProgressRepairs(database: DatabaseSync): ProgressRepair[] {
-  if (!hasProgressColumn(database)) return [];
+  if (!columnsOfTable(database, "positions").includes(PROGRESS_COLUMN)) return [];
   const rows = iterate<SelectedRow>(database, STORED_PROGRESS, [], "bigint arrays");
   return rows.flatMap(repairsOf).toArray();
 }

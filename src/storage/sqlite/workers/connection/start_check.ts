@@ -7,21 +7,20 @@ import type { DatabaseSync } from "node:sqlite";
 import { FAULT, type Fault, faultSql, garbledArguments } from "../../../damage/check/faults.ts";
 import { BROADCAST_LOG } from "../../../contract.ts";
 import { sqliteCode } from "../../errors/result_codes.ts";
-import { addChecksumColumns, GUARDED_TABLES } from "../../checksums/columns.ts";
 import { defineSessionTests, FAILED_FILTER } from "../../checksums/session_checksums.ts";
 import { pauseBeforeSecondRead } from "../../errors/damage.ts";
 import { AMQP_TABLES } from "../schema/amqp_schema.ts";
 import { pragma, pragmaNumber } from "./connection.ts";
 import { LOG_BYTES } from "../bookkeeping/missing_records.ts";
 import {
+  CHECKED_SCHEMA,
   createSchema,
-  isGarbledDefinition,
-  SCHEMA_VERSION,
   schemaVersion,
+  ungarbledDefinition,
 } from "../schema/schema.ts";
 import { cached } from "./statements.ts";
 import { openPart } from "../schema/upgrade.ts";
-import { matchProgressColumn } from "../schema/progress_column.ts";
+import { USER_NOTES } from "../../../notes/rows.ts";
 import { openInMemory } from "../../file/open_database.ts";
 
 /** This holds some thousand values, jobs or sessions, and an SD card reads it within a second. */
@@ -53,7 +52,7 @@ export class DamageAtStart extends Error {}
 
 /** @throws DamageAtStart */
 export function checkAtStart(database: DatabaseSync): void {
-  if (schemaVersion(database) !== SCHEMA_VERSION) return;
+  if (schemaVersion(database) < CHECKED_SCHEMA) return;
   const [suspicion] = findings(database);
   if (suspicion === undefined) return;
   // SQLite's check gives a failed read as a finding, and such a failure may pass.
@@ -64,9 +63,9 @@ export function checkAtStart(database: DatabaseSync): void {
 
 function* findings(database: DatabaseSync): Generator<string> {
   const stored = unlessFailing(() => definitionsIn(database));
-  const own = ownDefinitions(stored?.get("positions"));
+  const own = ownDefinitions();
   for (const [name, sql] of stored ?? []) {
-    if (isGarbledDefinition(sql, own.get(name))) yield `the definition of ${name} is garbled`;
+    if (ungarbledDefinition(sql, own.get(name))) yield `the definition of ${name} is garbled`;
   }
   const tables = [...own].filter(([, sql]) => sql.startsWith("CREATE TABLE")).map(([name]) => name);
   const small = tables.filter((table) =>
@@ -81,6 +80,7 @@ function* findings(database: DatabaseSync): Generator<string> {
   if (small.includes("share_groups") && unlessFailing(() => hasGarbledGroup(database))) {
     yield "the name of a shared subscription is garbled";
   }
+  if (unlessFailing(() => mayHideUsers(database))) yield "the key of a value is garbled";
   if (mayMissBroadcasts(database) && isReadableWithin(database, "records", SUSPECT_TABLE_BYTES)) {
     yield* integrityOf(database, "records");
   }
@@ -91,12 +91,10 @@ function definitionsIn(database: DatabaseSync): Map<string, string> {
   return new Map(rows.map(({ name, sql }) => [`${name}`, `${sql}`]));
 }
 
-function ownDefinitions(storedPositions: string | undefined): Map<string, string> {
+function ownDefinitions(): Map<string, string> {
   using database = openInMemory();
   createSchema(database, "", 0n);
   openPart(database, AMQP_TABLES);
-  addChecksumColumns(database, GUARDED_TABLES);
-  matchProgressColumn(database, storedPositions);
   return definitionsIn(database);
 }
 
@@ -116,7 +114,7 @@ function integrityOf(database: DatabaseSync, table: string): string[] {
 }
 
 /**
- * Release 0.4.0 kept a group whose last members left at the same moment. So a group without members
+ * An old file may hold a group whose last members left at the same moment. So a group without members
  * is damage only if a filter without a group differs from its name in one bit.
  */
 function hasGarbledGroup(database: DatabaseSync): boolean {
@@ -133,6 +131,20 @@ function differInOneBit(one: Uint8Array, other: Uint8Array): boolean {
   const changes = one.map((byte, at) => byte ^ other[at]).filter((change) => change !== 0);
   return one.length === other.length && changes.length === 1 &&
     (changes[0] & changes[0] - 1) === 0;
+}
+
+/**
+ * A user whom a garbled key hides would meet no checksum, and the name would be free for other logins. So
+ * with users, the keys of all values are counted, however many they are. A start reads them anyway.
+ */
+function mayHideUsers(database: DatabaseSync): boolean {
+  const select = `SELECT 1 FROM channels WHERE name = ?1 AND next > 1 AND (
+    (SELECT count(*) FROM latest_values) <>
+      (SELECT total((SELECT count(*) FROM latest_values WHERE channel = name)) FROM channels)
+    OR EXISTS (SELECT 1 FROM (
+      SELECT topic <= lag(topic) OVER () AS is_misplaced FROM latest_values WHERE channel = ?1
+    ) WHERE is_misplaced))`;
+  return database.prepare(select).get(USER_NOTES) !== undefined;
 }
 
 /** The broadcast log has gaps of its own, so only its count of bytes can hint at a hidden row. */

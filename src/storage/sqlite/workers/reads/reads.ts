@@ -42,7 +42,7 @@ import {
 } from "../../../database/columns/row_mappers.ts";
 import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../../checksums/columns.ts";
 import {
-  isSoundValue,
+  checkedValue,
   nameOfHold,
   recordOrLost,
   reportFailedChecksum,
@@ -209,8 +209,8 @@ export class SqliteReads {
       case "value": {
         const channel = this.channels[read.store];
         const rows = rowsOf<MessageRow>(this.#sql.value, channel, read.topic);
-        const sound = rows.filter((row) => isSoundValue(channel, row));
-        return packRows(this.#valueOffsets.see(channel, sound));
+        const values = rows.map((row) => checkedValue(channel, row)).filter((row) => !!row);
+        return packRows(this.#valueOffsets.see(channel, values));
       }
       case "values":
         return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));

@@ -21,7 +21,7 @@ import { prepareAll, type Statements } from "../connection/connection.ts";
 import type { ValueOffsets } from "../bookkeeping/counters.ts";
 import { arraysOf, iterate } from "../connection/statements.ts";
 import { VALUE_CHECKSUM } from "../../checksums/columns.ts";
-import { isSoundValue, withoutContent } from "../../checksums/rows.ts";
+import { checkedValue, withoutContent } from "../../checksums/rows.ts";
 import { COMMON_FIELDS } from "../../../database/columns/message_fields.ts";
 import { messageColumns } from "../../../database/columns/message_sql.ts";
 
@@ -130,10 +130,12 @@ export class ValueReads {
       const values = [channel, start, end, pattern, from, deletions ? 0 : 1];
       for (const row of iterate<MessageRow>(this.database, MATCHING, values, "arrays")) {
         const topic = row[TOPIC_COLUMN];
-        if (!matches(filter, topic) || !toErase && !isSoundValue(channel, row)) continue;
+        if (!matches(filter, topic)) continue;
+        const value = toErase ? withoutContent(row) : checkedValue(channel, row);
+        if (value === undefined) continue;
         bytes += payloadLength(row);
         if (found.length > 0 && bytes > maxBytes) return topic;
-        if (found.push(toErase ? withoutContent(row) : row) >= max) return after(topic);
+        if (found.push(value) >= max) return after(topic);
       }
     });
     return { found: this.offsets.see(channel, found), left };
@@ -145,7 +147,7 @@ export class ValueReads {
       const values = [JSON.stringify(topics), channel];
       for (const row of iterate<MessageRow>(this.database, WHOLE_VALUES, values, "arrays")) {
         const place = row.pop() as number;
-        if (!isSoundValue(channel, row)) wanted[place] = null;
+        if (checkedValue(channel, row) !== row) wanted[place] = null;
       }
     }
     return this.#sql.stamps.get(JSON.stringify(wanted), channel)![0] as string;

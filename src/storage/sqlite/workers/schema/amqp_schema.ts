@@ -1,5 +1,4 @@
 import type { SchemaPart } from "./upgrade.ts";
-import { addChecksumColumns } from "../../checksums/columns.ts";
 
 /**
  * The statements that create the AMQP tables in schema version 1. A new database runs these first,
@@ -44,7 +43,6 @@ export const AMQP_TABLES: SchemaPart = {
   name: "amqp",
   knownBy: "amqp_queue",
   tables: TABLES,
-  complete: (database) => addChecksumColumns(database, ["amqp_msg"]),
   steps: [{
     to: 2,
     changes: [{
@@ -102,6 +100,14 @@ END`,
     PRIMARY KEY (vhost, kind, name)
 ) STRICT`,
       ],
+    }],
+  }, {
+    to: 4,
+    changes: [{
+      // Tables of version 3 may have these columns already.
+      what: "checksums of AMQP messages",
+      columns: { amqp_msg: ["checksum INTEGER", "body_checksum INTEGER"] },
+      statements: [],
     }],
   }],
 };

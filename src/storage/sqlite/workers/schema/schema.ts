@@ -3,12 +3,14 @@ import type { StoreKind } from "../../../contract.ts";
 import { groupStartPositions } from "../../../sessions/readers.ts";
 import { SCHEMA_STEPS } from "./schema_steps.ts";
 import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
-import { addChecksumColumns } from "../../checksums/columns.ts";
 
 /** The schema version of the first release, which is the oldest that this broker reads. */
 export const OLDEST_SCHEMA = 20;
 
 export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
+
+/** From this version on, the checks of a start can read a file before its upgrade. */
+export const CHECKED_SCHEMA = 22;
 
 const MESSAGE_DDL = `message_id TEXT NOT NULL,
     timestamp INTEGER NOT NULL,
@@ -135,12 +137,15 @@ export function tableNames(version: number): string[] {
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
 
 /**
- * Returns true if a stored CREATE statement is the broker's `own` with changed bytes, or ends at a byte
- * that has become zero. One of another version, or with a column of the user's, has another length.
+ * If a stored CREATE statement is the broker's `own` with changed bytes, or ends at a byte that has become
+ * zero, returns what it was. One of another version, or with a column of the user's, has another length.
  */
-export function isGarbledDefinition(stored: string, own: string | undefined): boolean {
-  if (own === undefined || stored === own) return false;
-  return stored.length === own.length || own.startsWith(stored);
+export function ungarbledDefinition(stored: string, own: string | undefined): string | undefined {
+  if (own === undefined) return undefined;
+  // Most files of version 22 lack this column.
+  const forms = [own, own.replace(", filter_progress TEXT", "")];
+  if (forms.includes(stored)) return undefined;
+  return forms.find((form) => stored.length === form.length || form.startsWith(stored));
 }
 
 /** One transaction creates everything, so a crash cannot leave half a schema. */
@@ -152,7 +157,6 @@ export function createSchema(database: DatabaseSync, revision: string, now: bigi
     createOldestTables(database);
     database.prepare("INSERT INTO meta VALUES (?, ?)").run(revision, createdAt);
     upgradeSchema(database, OLDEST_SCHEMA, undefined);
-    addChecksumColumns(database);
   });
 }
 

@@ -1,3 +1,5 @@
+import { UNSTAMP_PROGRESS } from "../../../database/columns/progress_column.ts";
+import { MARK_UNSUMMED_NOTES } from "../../checksums/columns.ts";
 import type { Step } from "./upgrade.ts";
 
 /**
@@ -73,5 +75,23 @@ export const SCHEMA_STEPS: readonly Step[] = [{
   changes: [
     // The tables do not change for this. An older broker would misread the new kinds of records.
     { what: "payloads that sessions share", statements: [] },
+  ],
+}, {
+  to: 23,
+  changes: [
+    {
+      // A file of version 22 may have any of these columns already.
+      what: "checksums and the progress of filters",
+      columns: {
+        records: ["checksum INTEGER"],
+        latest_values: ["checksum INTEGER", "checksum_offset INTEGER"],
+        queue_items: ["checksum INTEGER"],
+        held_publishes: ["checksum INTEGER"],
+        positions: ["checksum INTEGER", "offset_copy INTEGER", "filter_progress TEXT"],
+      },
+      statements: [UNSTAMP_PROGRESS],
+    },
+    // The checksums are computed after this step, in separate transactions.
+    { what: "checksums of notes", statements: [MARK_UNSUMMED_NOTES] },
   ],
 }];

@@ -5,6 +5,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { measureDiskSync } from "../../../../platform/free_space.ts";
 import type { Say } from "../../messaging/file_messages.ts";
+import { addLastColumns } from "../../tables/appended_columns.ts";
 
 /** The changes that upgrade the schema by one version. Never edit a step that has been released. */
 export interface Step {
@@ -14,10 +15,13 @@ export interface Step {
 
 interface SchemaChange {
   readonly what: string;
+  /** These are added before the statements run, as `addLastColumns` does it. */
+  readonly columns?: Parameters<typeof addLastColumns>[1];
   readonly statements: readonly string[];
   /**
    * A SQL query that estimates how many bytes this schema change will write. The query runs before
-   * the upgrade, to check the free disk space.
+   * the upgrade, to check the free disk space. A step without one writes so little that it is simply
+   * tried, since it also fits into the space that the broker has set aside on a full disk.
    */
   readonly writes?: string;
 }
@@ -27,10 +31,7 @@ export interface Upgrading {
   readonly say: Say;
 }
 
-/**
- * The minimum free disk space for a schema upgrade. SQLite needs it to store the schema and the
- * first page of each new table.
- */
+/** This is added to a step's estimate, for the schema and the first page of each new table. */
 const LEAST_ROOM = 256 * 1024;
 
 export function versionAfter(first: number, steps: readonly Step[]): number {
@@ -63,8 +64,9 @@ export function runSteps(
 ): void {
   for (const { to, changes } of steps.filter((step) => step.to > from)) {
     if (upgrading !== undefined) checkRoom(database, changes, upgrading.filePath);
-    for (const { what, statements } of changes) {
+    for (const { what, columns = {}, statements } of changes) {
       upgrading?.say("storage is being upgraded", { from, to, step: what });
+      addLastColumns(database, columns);
       for (const statement of statements) database.prepare(statement).run();
     }
   }
@@ -75,6 +77,7 @@ function checkRoom(
   changes: readonly SchemaChange[],
   filePath: string,
 ): void {
+  if (changes.every(({ writes }) => writes === undefined)) return;
   let needed = LEAST_ROOM;
   for (const { writes } of changes) {
     // Every page is written twice: to the write-ahead log and then to the database.
@@ -105,8 +108,6 @@ export interface SchemaPart {
   /** The SQL statements that create this group of tables at schema version 1. */
   readonly tables: readonly string[];
   readonly steps: readonly Step[];
-  /** Adds what belongs to no version, after the steps. */
-  complete?(database: DatabaseSync): void;
 }
 
 /** Returns 0 if the database does not have the part's tables. */
@@ -133,7 +134,6 @@ export function openPart(database: DatabaseSync, part: SchemaPart, upgrading?: U
     const found = partVersion(database, part);
     if (found === 0) { for (const statement of part.tables) database.prepare(statement).run(); }
     runSteps(database, part.steps, found, found === 0 ? undefined : upgrading);
-    part.complete?.(database);
     database.prepare(
       "INSERT INTO saguin_parts VALUES (?1, ?2) " +
         "ON CONFLICT DO UPDATE SET version = ?2 WHERE version <> ?2",

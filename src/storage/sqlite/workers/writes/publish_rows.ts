@@ -5,7 +5,7 @@ import { RowKind } from "../../../database/requests/messages.ts";
 import { boundCells, type Unpacker } from "../../../database/requests/packing.ts";
 import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
-import { packedChecksum, valuesHaveChecksums } from "../../checksums/checksum.ts";
+import { packedChecksum } from "../../checksums/checksum.ts";
 import { columnNames, COMMON_FIELDS } from "../../../database/columns/message_fields.ts";
 import { placeholders } from "../../../database/columns/message_sql.ts";
 
@@ -129,8 +129,7 @@ export class PublishRows {
       return 0;
     }
     const { name, next } = channel;
-    const checksum = valuesHaveChecksums(name) ? packedChecksum(name, next, row) : null;
-    const values = boundCells(row, next, next, checksum, name);
+    const values = boundCells(row, next, null, packedChecksum(name, next, row), name);
     const replace = empty ? this.#storeDeletion : this.#updateValue;
     const isNew = Number(replace.run(...values).changes) === 0;
     if (isNew) {

@@ -60,6 +60,8 @@ import {
   rowUsesAlertsShare,
   withoutExtras,
 } from "../../../database/writes/reserve.ts";
+import { summingNotes } from "../../checksums/notes.ts";
+import { errorText } from "../../../../platform/log/log.ts";
 import { Writes } from "./writes.ts";
 import {
   countersOf,
@@ -67,6 +69,9 @@ import {
   type StoredChannel,
   StoredChannels,
 } from "./stored_channels.ts";
+
+/** No other thread makes checkpoints while the notes get their checksums. */
+const STEPS_A_CHECKPOINT = 64;
 
 /** A transaction of session writes commits after this long, even if no publish is waiting. */
 const LONGEST_SESSION_TURN_MS = 5;
@@ -252,7 +257,10 @@ export class SqliteWriter {
     this.#pageSize = opened.pageSize;
     this.#rows = new PublishRows(database, channels);
     if (request.amqp) {
-      openPart(database, AMQP_TABLES, { filePath: request.filePath, say: this.say });
+      const { filePath } = request;
+      const open = () => openPart(database, AMQP_TABLES, { filePath, say: this.say });
+      if (request.lowSpace) withRoomToOpen(filePath, open);
+      else open();
       this.#rows.amqp = new AmqpRows(database);
     }
     if (request.ingest !== undefined && request.ingest.length > 0) {
@@ -290,7 +298,25 @@ export class SqliteWriter {
     this.#reads = new SqliteReads(database, request.stores.map((store) => store.channel));
     if (request.dropsIgnoredCommits) dropIgnoredCommits(database, request.filePath);
     this.#publishWaits = new Int32Array(request.publishWaits);
+    this.#sumNotes();
     return opened;
+  }
+
+  #sumNotes(): void {
+    let steps = 0;
+    try {
+      for (const { run, usesReserve } of summingNotes(this.#database)) {
+        this.#transact(run, usesReserve, new Set());
+        if (++steps % STEPS_A_CHECKPOINT > 0) continue;
+        this.#disk.withReserve(() => pragma(this.#database, "wal_checkpoint(PASSIVE)"));
+      }
+    } catch (error) {
+      if (!isFull(error) && !isDamaged(error)) throw error;
+      reportDamage(error);
+      this.say("some notes have no checksum yet; the next start tries again", {
+        error: errorText(error),
+      });
+    }
   }
 
   #publish({ pack }: PackedPublishes): PublishAnswer {
@@ -541,19 +567,23 @@ export class SqliteWriter {
     }
   }
 
-  #removeBesideDamage(write: Removal, touched: Set<StoredChannel>): unknown {
-    const transact = <T>(work: () => T, attempts = 0): T => {
+  /** Commits `work`, or rolls it back and throws. */
+  #transact<T>(work: () => T, usesReserve: boolean, touched: Set<StoredChannel>): T {
+    for (let attempts = 0;; attempts++) {
       try {
         this.#transactions.begin();
-        this.#transactions.useReserve(true);
+        this.#transactions.useReserve(usesReserve);
         const result = work();
         this.#commit(touched);
         return result;
       } catch (error) {
-        if (!this.#recovers(this.#fail(error), "all", attempts)) throw error;
-        return transact(work, attempts + 1);
+        if (!this.#recovers(this.#fail(error), usesReserve ? "all" : "none", attempts)) throw error;
       }
-    };
+    }
+  }
+
+  #removeBesideDamage(write: Removal, touched: Set<StoredChannel>): unknown {
+    const transact = <T>(work: () => T) => this.#transact(work, true, touched);
     const channel = this.#channels.at(write.store);
     return new DamagedRemoval(this.#database, this.#writes, channel, transact).run(write);
   }
