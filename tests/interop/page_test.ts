@@ -37,7 +37,8 @@ async function liveADay({ broker }: OperatedPlant): Promise<void> {
   });
   series.connected = minutes.map((age) => age > 360 ? 77 : 50);
   const day = JSON.stringify({ agesMs: minutes.map((age) => age * 60_000), series });
-  database.prepare(`UPDATE latest_values SET payload = CAST(? AS BLOB) ${where}`).run(day);
+  database.prepare(`UPDATE latest_values SET checksum = NULL, payload = CAST(? AS BLOB) ${where}`)
+    .run(day);
   database.close();
   await broker.startAgain();
 }

@@ -277,7 +277,7 @@ Deno.test("the checker names the first of many alike and counts the rest", () =>
     await filled(file);
     const database = openDatabase(file);
     database.exec(
-      "INSERT INTO positions SELECT 'events', 'mqtt:' || value, 9, 0, 0, NULL, NULL, NULL FROM " +
+      "INSERT INTO positions SELECT 'events', 'mqtt:' || value, 9, 0, 0, NULL, NULL, NULL, NULL FROM " +
         "json_each('[11,12,13,14,15,16,17]')",
     );
     database.close();

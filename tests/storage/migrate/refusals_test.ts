@@ -316,7 +316,7 @@ Deno.test("a channel of a database that contradicts itself is reported, and the 
         ('table', 1, 't', 'i', 0, NULL, ${payload}, 0),
         ('json', 1, 't', 'i', 0, '[', ${payload}, 0),
         ('stray', 1, 't', 'i', 0, NULL, ${payload}, 0);
-      INSERT INTO positions VALUES ('reader', 'mqtt:a', 4, 0, 0, NULL, NULL, NULL);
+      INSERT INTO positions VALUES ('reader', 'mqtt:a', 4, 0, 0, NULL, NULL, NULL, NULL);
       INSERT INTO queue_items (channel, offset, attempts, first_delivered, last_delivered, topic,
         message_id, timestamp, payload, retain, qos) VALUES
         ('spent', 1, -1, 0, 0, 't', 'i', 0, x'', 0, 0);

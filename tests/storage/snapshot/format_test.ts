@@ -54,7 +54,7 @@ Deno.test("the header stands where every version has it", () => {
   assert.equal(header.byteLength, 45);
   const view = new DataView(header.buffer);
   assert.equal(new TextDecoder().decode(header.subarray(0, 8)), "SAGUSNAP");
-  assert.equal(view.getUint32(8, true), 23);
+  assert.equal(view.getUint32(8, true), 25);
   assert.equal(header[12], 2);
   assert.equal(new TextDecoder().decode(header.subarray(13, 37)), "0123456789abcdef01234567");
   assert.equal(view.getBigInt64(37, true), 1_767_225_600_000_000_001n);
@@ -255,6 +255,7 @@ Deno.test("a channels file has its fields in this order and of these widths", ()
       ...u32(2),
       ...u64(1),
       ...u64(2),
+      0,
     ], ...[...u32(1), ...text("h"), 2, 1, ...u64(6), ...message]],
   );
 });

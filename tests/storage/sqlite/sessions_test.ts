@@ -177,7 +177,7 @@ Deno.test("at the start half-kept sessions are put right", () =>
     change(
       file,
       "DELETE FROM positions WHERE reader = 'mqtt:cursorless'",
-      "INSERT INTO positions VALUES ('$saguin/broadcast', 'mqtt:nobody', 1, 60, 1, NULL, NULL, NULL)",
+      "INSERT INTO positions VALUES ('$saguin/broadcast', 'mqtt:nobody', 1, 60, 1, NULL, NULL, NULL, NULL)",
     );
     await withProvider(file, SPECS, async ({ provider }) => {
       const { sessions } = await provider.sessions().load();
