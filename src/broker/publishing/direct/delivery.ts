@@ -1,4 +1,4 @@
-import type { Recipient } from "../../broadcast/log.ts";
+import type { MemoryRecipient, Recipient } from "../../broadcast/log.ts";
 import type { LogReader } from "../../broadcast/log_reader.ts";
 import type { Owed } from "../../broadcast/owed.ts";
 import type { SubscriptionGrant } from "../../session/filters.ts";
@@ -84,6 +84,11 @@ export class DirectDelivery implements Tracker, Recipient {
     if (this.#entry === undefined) return this.reader.pass(owed);
     this.rows.log.adopt(this.#entry, owed.offset);
     this.needsRow = true;
+  }
+
+  /** A session that falls back on memory loses nothing, since its window has the message. */
+  get fromMemory(): MemoryRecipient | undefined {
+    return this.reader.fromMemory;
   }
 
   lost(): void {
