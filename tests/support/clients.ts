@@ -186,3 +186,12 @@ export async function stuffed(
   }
   assert.fail("the socket took everything");
 }
+
+/** Leaves an absent session on `filter`, so that `store_after` sends nothing there before its write. */
+export async function storedFirst(house: House, filter: string): Promise<void> {
+  const id = `absent from ${filter.replaceAll(/[#+/]/g, "")}`;
+  const { client } = await durable(house, id);
+  await subscribed(client, filter);
+  await left(client);
+  await house.away(id);
+}

@@ -316,7 +316,12 @@ export function rules(
         // What the broker does after an answer may outlast the step.
         await context.step({
           name,
-          fn: () => test(house, provider),
+          fn: () =>
+            test(house, provider).catch((error) => {
+              // A fault that stayed would let all later rules time out.
+              house.faults.clear();
+              throw error;
+            }),
           sanitizeOps: false,
           sanitizeResources: false,
         });

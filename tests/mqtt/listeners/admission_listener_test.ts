@@ -312,7 +312,7 @@ Deno.test("a stopping broker closes those who have sent no CONNECT", async () =>
   using held = await connected(broker, "held");
   const ended = broker.stop();
   assert.equal((await untilClosed(silent)).bytes.length, 0);
-  await held.expectClose(0x8b);
+  await held.expectClose();
   assert.deepEqual(await ended, { code: 0, signal: null });
   silent.close();
 });

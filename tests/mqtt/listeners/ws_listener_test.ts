@@ -25,6 +25,7 @@ const authority = Certified.authority("servers");
 interface Options {
   readonly keys?: readonly string[];
   readonly limits?: string;
+  readonly mqtt?: string;
 }
 
 function listenText(place: Place, port: number, keys: readonly string[]): string {
@@ -36,12 +37,13 @@ function listenText(place: Place, port: number, keys: readonly string[]): string
 }
 
 /** A broker with a plain listener and one ws listener. */
-async function start({ keys = [], limits }: Options = {}) {
+async function start({ keys = [], limits, mqtt }: Options = {}) {
   const port = freePort();
   const text = (place: Place, keys: readonly string[]) =>
     configurationText(place, {
       provider: "memory",
       limits,
+      mqtt,
       listen: listenText(place, port, keys),
     });
   const broker = await BrokerProcess.start((place) => text(place, keys));
@@ -169,7 +171,8 @@ Deno.test("a stop gives a client a second to answer its close frame", async () =
 });
 
 Deno.test("a stop does not warn of the unmasked close frame that Paho for Python answers", async () => {
-  const { broker, port } = await start();
+  // The DISCONNECT tells this test when to answer.
+  const { broker, port } = await start({ mqtt: "announce_stop: true" });
   await using _ = broker;
   const { carriage, client } = await connected(port, "paho");
   using _client = client;
@@ -323,7 +326,7 @@ Deno.test("a stopping broker tells its WebSocket clients", async () => {
   const upgraded = await webSocketClient(port);
   const half = await tcpConnection(port);
   const ended = broker.stop();
-  await client.expectClose(0x8b);
+  await client.expectClose();
   assert.equal(carriage.closeCode, 1000);
   await upgraded.expectClose();
   assert.equal((await readToEnd(half)).length, 0);

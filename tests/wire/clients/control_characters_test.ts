@@ -14,7 +14,7 @@ import {
 import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 
-const REFUSE = { mqtt: "control_characters: refuse" };
+const ALLOW = { mqtt: "control_characters: allow" };
 const ACTIONS = { actions: true, scopes: "/v1,/v1/actions/publish,/v1/actions/delete-retained" };
 const CHARACTERS = ["\x01", "\t", "\r", "\x1f", "\x7f", "\x9f", "\ufdd0", "\uffff", "\u{1fffe}"];
 const WARNING = /a message has a control character/;
@@ -26,7 +26,7 @@ async function attention(site: BridgeSite): Promise<string[]> {
 }
 
 Deno.test("refuse keeps control characters out of publishes and Wills, and admits other text", async () => {
-  await using site = await BridgeSite.start({ ...REFUSE, ...ACTIONS });
+  await using site = await BridgeSite.start(ACTIONS);
   using reader = await WireClient.connected(site.port);
   await subscribed(reader, "#");
   using writer = await WireClient.connected(site.port);
@@ -61,10 +61,9 @@ Deno.test("refuse keeps control characters out of publishes and Wills, and admit
 });
 
 Deno.test("refuse holds for AMQP's routing keys and for bridges, and leaves AMQP's headers alone", async () => {
-  await using peer = await BridgeSite.start();
+  await using peer = await BridgeSite.start(ALLOW);
   const port = freePort();
   await using site = await BridgeSite.start({
-    ...REFUSE,
     broker: amqpListener(port),
     bridges: { up: to(peer, [rule("in", "log/#")]) },
   });
@@ -89,7 +88,7 @@ Deno.test("refuse holds for AMQP's routing keys and for bridges, and leaves AMQP
 });
 
 Deno.test("refuse escapes the noncharacters of a client id in the topics of presence", async () => {
-  await using site = await BridgeSite.start({ ...REFUSE, broker: "presence: {node: n}" });
+  await using site = await BridgeSite.start({ broker: "presence: {node: n}" });
   using reader = await WireClient.connected(site.port);
   const id = "a%EF%BF%BF%F0%9F%BF%BE";
   const [event, state] = [`$SYS/brokers/n/clients/${id}/connected`, `$SYS/presence/clients/${id}`];
@@ -101,7 +100,6 @@ Deno.test("refuse escapes the noncharacters of a client id in the topics of pres
 Deno.test("refuse answers an HTTP publish with 400, because a repeat cannot succeed", async () => {
   const address = `127.0.0.1:${freePort()}`;
   await using _site = await BridgeSite.start({
-    ...REFUSE,
     broker: `http: {listen: {tcp: {address: "${address}"}}}`,
   });
   const emqx = { topic: "a", payload: "x", properties: { content_type: "a\n" } };
@@ -116,8 +114,8 @@ Deno.test("refuse answers an HTTP publish with 400, because a repeat cannot succ
   }
 });
 
-Deno.test("without the key the topic and its publisher are named, and with it the value can be deleted", async () => {
-  await using site = await BridgeSite.start({ ...ACTIONS });
+Deno.test("allow names the topic and its publisher, and under refuse the value can be deleted", async () => {
+  await using site = await BridgeSite.start({ ...ALLOW, ...ACTIONS });
   {
     using writer = await WireClient.connected(site.port, { clientId: "meter" });
     for (let n = 0; n < 3; n++) await published(writer, "home/\x10", "odd", { retain: true });
@@ -135,7 +133,7 @@ Deno.test("without the key the topic and its publisher are named, and with it th
     /from “meter” on “home\/\\u0010” has a control character/,
   );
 
-  await site.crash({ ...REFUSE, ...ACTIONS });
+  await site.crash(ACTIONS);
   using reader = await WireClient.connected(site.port);
   for (const topic of ["home/\x10", "home/\n", "state/\r"]) {
     await subscribed(reader, topic);

@@ -157,11 +157,11 @@ rules(
       }
     },
 
-    "SUBSCRIBE again neither rewinds nor copies; another filter does not reach back": async (
+    "SUBSCRIBE again neither rewinds nor copies; nor does a filter that overlaps": async (
       house,
     ) => {
       for (const level of LEVELS) {
-        const topic = `log/9.6/${level}`;
+        const topic = `log/9.6/${level}/a`;
         using client = await house.client({ level, clientId: `9.6 ${level}` });
         await subscribed(client, topic);
         await written(house, topic, "1");
@@ -170,7 +170,7 @@ rules(
         await client.unsubscribe({ filters: [topic] });
         await client.expectUnsuback(1);
         await subscribed(client, topic);
-        await subscribed(client, `log/9.6/+`);
+        await subscribed(client, `log/9.6/${level}/+`);
         await nothingMore(client);
         await written(house, topic, "2");
         await taken(client, topic, "2");

@@ -9,13 +9,15 @@ import { clientFrame, Opcode } from "../../support/web_socket_bytes.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
-Deno.test("announce_stop: false leaves out the DISCONNECT of a stop, and no other", async () => {
-  await using house = await House.open({ provider: "memory", mqtt: "announce_stop: false" });
-  using first = await house.client({ clientId: "device" });
-  using second = await house.client({ clientId: "device" });
-  await first.expectClose(0x8e);
-  await house.broker.stopSessions();
-  await second.expectClose();
+Deno.test("a stop sends a DISCONNECT only with announce_stop: true, and a takeover always", async () => {
+  for (const [mqtt, code] of [[undefined, undefined], ["announce_stop: true", 0x8b]]) {
+    await using house = await House.open({ provider: "memory", mqtt });
+    using first = await house.client({ clientId: "device" });
+    using second = await house.client({ clientId: "device" });
+    await first.expectClose(0x8e);
+    await house.broker.stopSessions();
+    await second.expectClose(code);
+  }
 });
 
 Deno.test("a stop has closed the port before it ends connections, so no quick return is reset", async () => {

@@ -6,6 +6,7 @@ import {
   nothingMore,
   published,
   publishedTwice,
+  storedFirst,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -108,11 +109,7 @@ overBoth(
   ) => {
     const { client } = await durable(house, "a");
     await subscribed(client, "t/#");
-    // With an absent session, no message is sent before it is stored.
-    const { client: absent } = await durable(house, "b");
-    await subscribed(absent, "t/#");
-    await absent.disconnect();
-    await house.away("b");
+    await storedFirst(house, "t/#");
     using live = await house.client({ clientId: "l" });
     await subscribed(live, "t/#");
     using writer = await house.client({ clientId: "w" });

@@ -5,6 +5,7 @@ import {
   nothingMore,
   published,
   publishedTwice,
+  storedFirst,
   stuffed,
   subscribed,
   taken,
@@ -116,11 +117,7 @@ rules(
       if (provider === "memory") return;
       const { client } = await durable(house, "d8.6");
       await subscribed(client, "d8.6/#");
-      // With an absent session, no message is sent before it is stored.
-      const { client: absent } = await durable(house, "d8.6a");
-      await subscribed(absent, "d8.6/#");
-      await absent.disconnect();
-      await house.away("d8.6a");
+      await storedFirst(house, "d8.6/#");
       using writer = await house.client({ clientId: "d8.6w" });
       const change = house.faults.hold("sessions.change");
       const submit = house.faults.hold("submit");
@@ -167,6 +164,7 @@ rules(
     ) => {
       const { client } = await durable(house, "d8.9", { properties: { receiveMaximum: 3 } });
       await subscribed(client, "d8.9/#");
+      await storedFirst(house, "d8.9/#");
       using writer = await house.client({ clientId: "d8.9w" });
       const gate = house.faults.hold("sessions.change");
       for (let i = 0; i < 8; i++) await published(writer, "d8.9/x", String(i));

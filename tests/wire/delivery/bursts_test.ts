@@ -12,6 +12,9 @@ import { type House, overBoth, type Rule, rules, text } from "../../support/hous
 import type { WireClient } from "../../support/wire.ts";
 import { until } from "../../support/wait.ts";
 
+/** A written limit is not raised by borrowed room. */
+const BOUND = { limits: "session_queue_bytes: 1MiB" };
+
 const picture = (i: number) => `${i}`.padEnd(50_000);
 
 async function burst(house: House, topic: string, count: number, qos = 1): Promise<void> {
@@ -57,7 +60,7 @@ rules(
 
 overBoth(
   "a slow reader is waited for, and one that reads nothing is not",
-  {},
+  BOUND,
   async (house) => {
     using slow = await reader(house, "x", 60, "slow");
     using _deaf = await reader(house, "x", 60, "deaf");
@@ -77,7 +80,7 @@ overBoth(
 
 overBoth(
   "burst_bytes counts a message once, and past it whoever is furthest behind loses",
-  { limits: "burst_bytes: 2MiB" },
+  { limits: `${BOUND.limits}\nburst_bytes: 2MiB` },
   async (house) => {
     using _one = await reader(house, "much", 0, "one");
     using _two = await reader(house, "much", 0, "two");
@@ -92,7 +95,7 @@ overBoth(
   ["memory"],
 );
 
-overBoth("a group at its bound is named in the log once", {}, async (house) => {
+overBoth("a group at its bound is named in the log once", BOUND, async (house) => {
   (await reader(house, "$share/g/x", 60, "member")).close();
   await house.away("member");
   await burst(house, "x", 30);
@@ -131,7 +134,7 @@ overBoth(
 
 overBoth(
   "a client that has yet to answer gets the time to read one large message",
-  {},
+  BOUND,
   async (house) => {
     using client =
       (await durable(house, "x", { keepAlive: 0, properties: { receiveMaximum: 1 } })).client;

@@ -176,13 +176,13 @@ Deno.test("D11.46 a session that left by an unset clock keeps its placement", as
 
 Deno.test("D11.46 a placement by an unset clock holds once the clock is set", async () => {
   await using house = await beforeReturn();
-  await house.stop();
+  await query(house, "UPDATE sessions SET away_since = 5000000000");
   house.time.wall = () => 5_000_000_000n;
   await house.restart();
   await publish(house, ["barn/meter/power", "new"]);
   await query(house, LOSE_POSITIONS);
-  await query(house, "UPDATE sessions SET away_since = 5000000000");
   delete house.time.wall;
+  await query(house, `UPDATE sessions SET away_since = ${house.time.wall()}`);
   await house.restart(1_000);
   await getsNewRecord(house);
 });

@@ -29,12 +29,12 @@ for (const [name, { known, options, place }] of Object.entries(CONNECTS)) {
 
     let stopped = false;
     const stop = house.broker.stopSessions().then(() => stopped = true);
-    await other.expectClose(0x8b);
+    await other.expectClose();
     await device.expectSilence(20);
     assert.equal(stopped, false);
     gate.open();
     await device.expectConnack();
-    await device.expectClose(0x8b);
+    await device.expectClose();
     await stop;
 
     if ("properties" in options) {
