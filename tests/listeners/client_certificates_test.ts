@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { connect } from "node:tls";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { chainCases } from "../support/certificate_cases.ts";
-import { Certified } from "../support/certificates.ts";
 import { encodeConnect } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
 import { servers, write } from "../support/tls_listeners.ts";
@@ -19,13 +18,6 @@ async function isAdmitted(port, { cert, key }) {
 
 Deno.test("a listener admits only verified client certificates, and none of version 1", async (t) => {
   const cases = [...chainCases(3, "client"), ...chainCases(1, "client")];
-  // Anybody may have a copy of an authority's certificate.
-  const old = Certified.selfSigned({ commonName: "root", version: 1 });
-  cases.push({
-    name: "version 1: the authority's own certificate, without its key",
-    presented: old.withKeyOf(servers.issue({})),
-    trusted: old.cert,
-  });
   const ports = cases.map(() => freePort());
   const own = servers.issue({ commonName: "broker", dns: ["localhost"] });
   await using broker = await BrokerProcess.start((place) => {

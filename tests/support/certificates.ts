@@ -72,11 +72,6 @@ export class Certified {
     return make({ commonName, algorithm, authority: true }, undefined);
   }
 
-  /** The same certificate with another key, as somebody has it who copied the certificate. */
-  withKeyOf({ key, privateKey }: Certified): Certified {
-    return new Certified(this.der, this.cert, key, this.name, privateKey);
-  }
-
   /** The same authority, which writes its name differently in what it signs. */
   writingItsName(name: Uint8Array): Certified {
     return new Certified(this.der, this.cert, this.key, name, this.privateKey);

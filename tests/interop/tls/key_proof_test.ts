@@ -49,13 +49,14 @@ for (const [name, subject, isAccepted] of KINDS) {
 
 Deno.test("a copy of a client certificate is refused where the runtime cannot judge its chain", async () => {
   const authority = Certified.authority("plant").writingItsName(printable("Plant"));
+  const old = Certified.selfSigned({ commonName: "old root", version: 1 });
   const own = servers.issue({ commonName: "broker" });
   const port = freePort();
   await using broker = await BrokerProcess.start((place) => {
     const tls = {
       cert_file: write(place, "c", own.cert),
       key_file: write(place, "k", own.key),
-      client_ca_file: write(place, "ca", authority.cert),
+      client_ca_file: write(place, "ca", authority.cert + old.cert),
     };
     const tcp = [
       { name: "plain", address: `127.0.0.1:${place.port}` },
@@ -75,5 +76,7 @@ Deno.test("a copy of a client certificate is refused where the runtime cannot ju
     assert.equal(await isAdmitted(cert, withOtherSecret(key)), false, name);
     assert.equal(await isAdmitted(cert, key), isAccepted, name);
   }
+  // Anybody may have a copy of an authority's certificate.
+  assert.equal(await isAdmitted(old.cert, withOtherSecret(old.key)), false);
   await broker.line(REFUSAL);
 });

@@ -9,7 +9,7 @@ import { Certified, der, distinguishedName } from "../../support/certificates.ts
 
 /** Where the broker differs on purpose. Every other verdict has to be OpenSSL's. */
 const DIFFERENCES = [
-  [/^client: version 1: /, "refuses", "the runtime does not check that the client holds the key"],
+  [/^client: version 1: /, "refuses", "the runtime verifies no such certificate"],
   [
     /^client: version 3: (an expired root|a root not yet valid)$/,
     "accepts",
