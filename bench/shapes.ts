@@ -1,7 +1,7 @@
 /**
  * The processor time of a house's traffic (shapes/traffic.ts), with logins. The floor
  * (shapes/floor.ts) and mosquitto get the same load in the same run. The executable of `--beside`
- * runs without `retained.qos0_commit_interval`, which older releases lack.
+ * runs without `retained.qos0_commit_interval`.
  *
  *     SAGUIN_BIN=dist/.../saguin deno run -A bench/shapes.ts --only picture,wake --beside /usr/bin/saguin
  */

@@ -56,7 +56,7 @@ static bool can_go_whole(const char *directory) {
   return can;
 }
 
-/* Releases before 0.7.0 share one set of databases, in `compiled` itself. */
+/* A cached program without a directory of its own has its databases in `compiled` itself. */
 static const char *databases_of(const struct eviction *eviction, const char *program) {
   const char *own = below(eviction->compiled, program);
   return is_own_directory(own) ? own : eviction->compiled;

@@ -228,7 +228,7 @@ export function columnsOfSubject(
 /** Returns a text, which is stored, that changes if the last readings must be judged again. */
 export function signatureOf(rule: AlertRule): string {
   const { topic, value, condition, hasSparkplug, devices } = rule;
-  // Releases up to 0.4.0 judged each topic of a Sparkplug sender apart.
+  // A stored signature without "by sender" belongs to alerts of single topics, which must end.
   const common = [subjectsOf(rule)[0], topic, value, ...hasSparkplug ? ["by sender"] : []];
   if (devices !== undefined) common.push(JSON.stringify(devices.toSorted()));
   switch (condition.kind) {

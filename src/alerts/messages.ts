@@ -17,7 +17,7 @@ export interface AlertMessage extends DeviceName {
   /** When the condition began to hold, or when the alert was resolved, in RFC 3339 form. */
   readonly since: string;
   readonly text: string;
-  /** The broker's id, and when it made the message. A message that 0.3.0 stored has neither. */
+  /** The broker's id, and when it made the message. A stored message may have neither. */
   readonly broker?: string;
   readonly time?: string;
 }

@@ -65,7 +65,7 @@ export function replayed(
   let open: OpenBirths<unknown> = NO_BIRTHS;
   for (const row of rows.toReversed()) {
     if (isSuperseded(sender, row)) continue;
-    // Releases up to 0.4.0 did not mark an NDEATH as outdated.
+    // A stored NDEATH may be outdated without being marked so.
     if (row.role === "will" && !row.hasCounted && isOutdatedDeath(open, row.bdSeq)) continue;
     if (row.role !== undefined) {
       open = row.role === "will" ? NO_BIRTHS : afterBirth(open, row.bdSeq);

@@ -15,10 +15,10 @@ import { holdsData } from "./stored.ts";
 
 /** The SHA-256 of packaging/saguin.yaml in each release. A change of that file adds a line. */
 const PACKAGE_FILES = new Set([
-  "6ea8d6d81150fcff9f8f53c94a52605ea5810a3fd5350ea433d620bbcb3f7ae8", // 0.1.0-rc.1
-  "2c76fc2409949a375aaaf41b86edf4d27d2f3d65e7e599a775897cd09314e8b7", // 0.1.0-rc.1
-  "8db2f9e31c38f3626abd075652251d7f035dc090bce2b68d3e1519ad9a002c8e", // 0.2.0
-  "f9b0e84a7dca52a75adfe46d5f830213069d08106815cf766119d246ffa1948a", // 0.3.0 to 0.7.0
+  "6ea8d6d81150fcff9f8f53c94a52605ea5810a3fd5350ea433d620bbcb3f7ae8",
+  "2c76fc2409949a375aaaf41b86edf4d27d2f3d65e7e599a775897cd09314e8b7",
+  "8db2f9e31c38f3626abd075652251d7f035dc090bce2b68d3e1519ad9a002c8e",
+  "f9b0e84a7dca52a75adfe46d5f830213069d08106815cf766119d246ffa1948a",
   "b3c90f9822db7b7b8acaddb4a24eb0331e999813fcdd6e065b1db072f443ae20",
 ]);
 
