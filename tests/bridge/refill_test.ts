@@ -182,7 +182,8 @@ Deno.test("lost records that retention has deleted are reported", async () => {
   await new Ledger().send(gateway, 10);
   await healed(gateway);
   await gateway.broker.stop();
-  await gateway.crash({ bridges, channels: "log: {type: append, retention_period: 1s}" });
+  const channels = "log: {type: append, retention_period: 1s}";
+  await gateway.crash({ bridges, channels, delayDeletions: false });
   await until("retention", () => sql(gateway.broker.database, RECORDS).length === 0);
   await restore(centre, EMPTY_DISK);
   await gateway.said(/retention has deleted records that the peer.*records=10/);
