@@ -63,7 +63,6 @@ export const FAULTS: readonly Fault[] = [
 const LAST_FAULT_CHANCE = 0.3;
 const GATEWAY_CHANCE = 0.4;
 const WAITING_CHANCE = 0.7;
-const STORE_AFTER_CHANCE = 0.5;
 const HTTP_CHANCE = 0.9;
 
 export function planOf(seed: number): Plan {
@@ -76,9 +75,7 @@ export function planOf(seed: number): Plan {
   const waits = drawn.features.includes(ingest) &&
     randomFor(seed, waitingRows.name).chance(WAITING_CHANCE);
   if (waits) added.push(waitingRows);
-  if (randomFor(seed, storeAfter.name).chance(STORE_AFTER_CHANCE)) {
-    added.push(storeAfter);
-  }
+  if (drawn.faults.includes(reload)) added.push(storeAfter);
   const plan = { ...drawn, features: [...drawn.features, ...added] };
   // Only PostgreSQL has a lease and only SQLite a file, so their faults come last, by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);

@@ -72,11 +72,6 @@ Deno.test("the fixed seeds bring waiting rows together with every fault that a t
   assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
 });
 
-Deno.test("the fixed seeds bring a reload that changes store_after", () => {
-  const met = SEEDS.flatMap((seed) => pairsOf(planOf(seed)));
-  assert.ok(met.includes("store_after and reload"), "add a seed that has these");
-});
-
 const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));
 const minutes = numberIn(
   "SAGUIN_LEDGER_MINUTES",
