@@ -52,6 +52,8 @@ for (const table of ["records", "sqlite_autoindex_records_1"]) {
     await site.broker.stop();
     zeroPage(site.broker.database, table);
     await site.crash({
+      // The new limits would otherwise wait for a day.
+      delayDeletions: false,
       channels: "a: {type: append, retention_bytes: 4KiB}\n" +
         "b: {type: append, retention_period: 1s}\nc: {type: append, retention_period: 1h}",
     });

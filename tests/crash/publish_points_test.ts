@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
 import { encodePuback, encodePublish, join, type ServerPacket } from "../support/mqtt_bytes.ts";
 import { Silence, WireClient } from "../support/wire.ts";
+import { connect } from "../wire/delivery/passed_sessions.ts";
 import { label, payload, resumed } from "./household.ts";
 import { diesAt, killable, rows } from "./support/killable_broker.ts";
 
@@ -138,16 +139,12 @@ for (const at of ["inside", "before", "after"] as const) {
     if (at === "after") assert.ok(Number(floor) > 1);
     else assert.equal(floor, 1);
     await broker.startAgain();
-    // Whoever stands below the new floor is told so with Session Present 0 and begins at it. Where
+    // A session that stands below the new floor is told of its gap, and goes on at the floor. Where
     // the trim was lost, the start may have made up for it before the reader was back.
-    const again = await resumed(broker.port, "reader");
-    using resumedReader = again.client;
-    if (at === "after") assert.equal(again.present, false);
-    if (!again.present) {
-      await resumedReader.subscribe({ subscriptions: [{ filter: "short/#", qos: 1 }] });
-      await resumedReader.expectSuback(1, [1]);
-    }
-    const first = await resumedReader.expectPublish("short/a");
+    using again = await connect(broker, "reader");
+    assert.equal(again.present, true);
+    if (at === "after") assert.deepEqual(again.gaps, ["short"]);
+    const first = await again.client.expectPublish("short/a");
     assert.ok(Number(label(first, "saguin-offset")) >= Number(floor));
   });
 }

@@ -45,8 +45,6 @@ export class Publisher {
       while (this.acknowledged < this.sent) {
         const packets = await client.some();
         for (const packet of packets) {
-          // A broker that stops says so, and the rest stays without an answer.
-          if (packet.type === "disconnect" && packet.reasonCode === 0x8b) return;
           assert.equal(packet.type, "puback");
           if (packet.type !== "puback") return;
           assert.equal(packet.packetId, this.#identifier(this.acknowledged), "PUBACK out of order");
