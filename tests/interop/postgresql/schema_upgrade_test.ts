@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
 import { Lock, SCHEMA_VERSION } from "../../../src/storage/postgresql/schema/schema.ts";
 import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
-import { published, subscribed, taken } from "../../support/clients.ts";
+import { left, published, subscribed, taken, takenAll } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { hasHistory, LAST_RELEASE, releasedCommand } from "../../support/releases.ts";
 import { until, within } from "../../support/wait.ts";
@@ -115,6 +115,44 @@ for (const keys of ["", "max_bytes: 64MiB"]) {
         "SELECT sum(96 + length(concat(channel, reader, beyond, filter_progress)))::int FROM positions",
       ),
     );
+  });
+}
+
+for (const stored of ["in a note", "with a stale stamp"]) {
+  Deno.test(`a replay whose progress is stored ${stored} skips nothing`, WITH_RELEASE, async () => {
+    const schema = server.schema();
+    const replaying = (url) => (place) => `defaults: 2027\n${configuration(schema, url)(place)}`;
+    await using broker = await startReleased(replaying(server.url));
+    if (stored === "in a note") {
+      await grantRows(schema);
+      await broker.restart("stop", { text: replaying(WEAK_URL) });
+    }
+    using writer = await WireClient.connected(broker.port, { clientId: "writer" });
+    for (const word of ["b1", "b2", "c1", "c2"]) await published(writer, `log/${word[0]}`, word);
+    // The records of c fill the window, so those of b are still owed.
+    const properties = { ...READER.properties, receiveMaximum: 2 };
+    const reader = await WireClient.connected(broker.port, { ...READER, properties });
+    await subscribed(reader, "log/c", 2);
+    for (const word of ["c1", "c2"]) await reader.expectPublish("log/c", word);
+    await subscribed(reader, "log/b", 2);
+    await left(reader);
+    await broker.stop();
+
+    const notes = () =>
+      value(schema, "SELECT count(*) FROM latest_values WHERE topic ^@ 'progress/'");
+    if (stored === "in a note") {
+      assert.equal(await notes(), 1);
+      await runAsOwner(await refusedStatements(schema, replaying(WEAK_URL)));
+    } else await server.sql(schema, "UPDATE positions SET last_seen = last_seen + 1");
+    broker.command = undefined;
+    await broker.startAgain();
+    await broker.restart("kill");
+    assert.equal(await notes(), 0);
+    const stamped = "SELECT count(*) FROM positions WHERE filter_progress ~ '^[0-9]+:'";
+    assert.equal(await value(schema, stamped), 0);
+    using back = await WireClient.connected(broker.port, READER);
+    const words = (await takenAll(back, 4)).map(({ payload }) => new TextDecoder().decode(payload));
+    assert.deepEqual(words.sort(), ["b1", "b2", "c1", "c2"]);
   });
 }
 
