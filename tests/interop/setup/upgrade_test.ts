@@ -182,6 +182,7 @@ for (const kind of ["package", "archive"]) {
         await machine.run("rm /var/lib/dpkg/info/saguin.*; : >/var/lib/dpkg/status");
         blocks = commandsIn((await machine.setup()).said);
       }
+      await eventually(machine, "! systemctl is-active saguin || exit 1");
       await machine.run(`cd /; ${blocks[0]}`);
       await eventually(machine, "grep 'start the newer saguin' /run/units/saguin.log");
       await machine.run(blocks[1]);
