@@ -35,6 +35,10 @@ function readPin(pin: string) {
   return { plot: plotIn(query), ...labelsIn(query) };
 }
 
+function withoutKind(source: PlotSource): PlotSource {
+  return { ...source, kind: undefined, figure: undefined, chosen: undefined };
+}
+
 function editPin(pin: string): void {
   const { plot, name, units } = readPin(pin);
   const labels = ["Name", ...plot.sources.map(({ field }) => `Unit of ${field}`)];
