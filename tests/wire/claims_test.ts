@@ -13,6 +13,9 @@ const CHANNELS = [
   "jobs: {type: queue, filter: q/#}",
 ].join("\n");
 
+/** A start would otherwise wait before it deletes, which `server/deletions/` tests. */
+const AT_ONCE = { delayDeletions: false };
+
 const MOVED = "moved retained values into the channel that claims their topics";
 const DROPPED =
   "deleted retained messages, because their topics now belong to an append or queue channel";
@@ -41,6 +44,7 @@ async function kept(house: House, filter: string, count: number): Promise<string
 const said = (house: House, msg: string) => house.lines(msg).map(({ fields }) => ({ ...fields }));
 
 overBoth("02b 12 retained values move to the latest channel that claims their topics, others go", {
+  ...AT_ONCE,
   snapshots: true,
 }, async (house) => {
   for (const topic of ["t/a", "t/b", "l/x", "q/x", "q/__dlq/x", "b/x"]) {
@@ -71,6 +75,7 @@ overBoth("02b 12 retained values move to the latest channel that claims their to
 });
 
 overBoth("02b 12 of a channel's value and a retained one the newer stays", {
+  ...AT_ONCE,
   channels: CHANNELS,
 }, async (house) => {
   await retain(house, "t/a", "channel's");

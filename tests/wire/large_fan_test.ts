@@ -24,7 +24,8 @@ function crowd(house: House, owed: () => void): void {
   for (let i = 0; i < SESSIONS; i++) {
     const session = new Session({ clientId: `away${i}`, user: "", queueBytes: 1_024 });
     session.grants = () => ({ own: grant, others: grant });
-    logReaders.set(session, { owe: i === 0 ? owed : () => {}, lost() {} } as unknown as LogReader);
+    const reader = { session, owe: i === 0 ? owed : () => {}, lost() {} };
+    logReaders.set(session, reader as unknown as LogReader);
     broadcast.add("fan/#", session);
   }
 }

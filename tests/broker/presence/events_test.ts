@@ -241,9 +241,11 @@ Deno.test("a reload switches presence, and offline states are bounded", async ()
     ({
       provider: "memory",
       mqtt: "sys_interval: 1h",
+      // The last reload shortens a retention, which would otherwise wait for a day.
+      delayDeletions: false,
       broker: `presence: ${presence}\n${more}`,
     }) as const;
-  await using broker = await start({ provider: "memory", mqtt: "sys_interval: 1h" });
+  await using broker = await start({ ...options("false"), broker: undefined });
   const { port } = broker;
   using watcher = await Watcher.at(port, "$SYS/+/+/+/#", { clientId: "watcher" });
   using states = await Watcher.at(port, `${STATES}+`, { clientId: "states" });

@@ -341,10 +341,12 @@ overBoth(
     await answer(once, await taken(once, "once/1"), "return");
     await once.expectPuback(packetId);
     await answer(client, await taken(client, "jobs/1"), "return");
-    await client.expectPuback(packetId);
-    await house.time.pass(400);
-    const again = await taken(client, "jobs/1");
+    // Without a backoff, the job may be back before the PUBACK of its return.
+    const both = [await client.next(), await client.next()];
+    const [puback, again] = both[0].type === "puback" ? both : both.reverse();
+    assert.deepEqual([puback.packetId, puback.reasonCode], [packetId, 0]);
     assert.deepEqual(property(again, "saguin-attempt"), ["2"]);
+    await client.puback(again.packetId);
     await answer(client, again, "ack");
     await client.expectPuback(packetId);
     const deadLetters = house.broker.routes.channel("once__dlq");
