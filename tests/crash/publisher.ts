@@ -45,6 +45,8 @@ export class Publisher {
       while (this.acknowledged < this.sent) {
         const packets = await client.some();
         for (const packet of packets) {
+          // An earlier release announces its stop, and the rest stays without an answer.
+          if (packet.type === "disconnect" && packet.reasonCode === 0x8b) return;
           assert.equal(packet.type, "puback");
           if (packet.type !== "puback") return;
           assert.equal(packet.packetId, this.#identifier(this.acknowledged), "PUBACK out of order");
