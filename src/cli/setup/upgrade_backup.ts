@@ -1,7 +1,11 @@
 /** Backs up each database before an upgrade. The copies lie apart, so no rotation deletes them. */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path/posix";
-import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import type {
+  Configuration,
+  ProviderConfiguration,
+  SqliteProviderConfiguration,
+} from "../../config/configuration.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
 import { measureDiskSync } from "../../platform/free_space.ts";
 import { errorText } from "../../platform/log/log.ts";
@@ -14,8 +18,6 @@ import { backupCommand } from "../storage/backup.ts";
 
 /** The running broker may need room on the same disk meanwhile. */
 const SPARE_BYTES = 32 * 1024 * 1024;
-
-type SqliteProvider = Extract<ProviderConfiguration, { type: "sqlite" }>;
 
 export async function backUpForUpgrade(
   configuration: Configuration,
@@ -70,7 +72,7 @@ function isOutdated(filePath: string): boolean {
 
 /** @param copies how many copies must fit on the disk */
 async function backUp(
-  { name, filePath, backupDir }: SqliteProvider,
+  { name, filePath, backupDir }: SqliteProviderConfiguration,
   copies: number,
   on: Dependencies,
 ): Promise<boolean> {

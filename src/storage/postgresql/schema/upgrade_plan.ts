@@ -9,7 +9,7 @@ import { type DdlStatement, STATEMENT_LINE } from "./ddl.ts";
 import { columnTypes, holdersOf, Lock, SCHEMA_VERSION, stepsAfter, THIS_SCHEMA } from "./schema.ts";
 import { ADD_PROGRESS_COLUMN } from "./schema_steps.ts";
 
-interface Role {
+interface RoleRights {
   /** This name and the schema's are quoted for SQL. */
   readonly name: string;
   readonly schema: string;
@@ -34,7 +34,7 @@ const OWNERS_LOCK_TIMEOUT = "2s";
 export async function planUpgrade(runner: Runner, version: number): Promise<Statement[]> {
   if (version === SCHEMA_VERSION) return [];
   const [[name, schema, mayCreate, maySetVersion, foreign]] = await rowsOf(runner, ROLE);
-  const role: Role = { name, schema, mayCreate, maySetVersion, foreign };
+  const role: RoleRights = { name, schema, mayCreate, maySetVersion, foreign };
   // Even ADD COLUMN IF NOT EXISTS takes the table's owner.
   const hasColumn = (await columnTypes(runner, "positions")).has(PROGRESS_COLUMN);
   const counter = await countNewColumn(runner, "positions", PROGRESS_COLUMN);
@@ -56,12 +56,12 @@ export async function planUpgrade(runner: Runner, version: number): Promise<Stat
   ];
 }
 
-function mayRun({ mayCreate, foreign }: Role, { verb, name }: DdlStatement): boolean {
+function mayRun({ mayCreate, foreign }: RoleRights, { verb, name }: DdlStatement): boolean {
   return verb === "CREATE" ? mayCreate : name === undefined || !foreign.includes(name);
 }
 
 /** A broker of schema version 1 cannot go on after this step, so it fails while one runs. */
-function ownersStep2(role: Role): Statement[] {
+function ownersStep2(role: RoleRights): Statement[] {
   const step: DdlStatement[] = stepsAfter(1, 2);
   const created = step.filter(({ verb, kind }) => verb === "CREATE" && kind === "TABLE");
   return [
@@ -72,7 +72,12 @@ function ownersStep2(role: Role): Statement[] {
   ];
 }
 
-function refusal(role: Role, version: number, owners: string[], brokerMayRun: boolean): Error {
+function refusal(
+  role: RoleRights,
+  version: number,
+  owners: string[],
+  brokerMayRun: boolean,
+): Error {
   const lines = [
     "BEGIN",
     `SET LOCAL search_path = ${role.schema}`,
