@@ -6,7 +6,7 @@ import { assertRefused, check } from "../../support/forecast.ts";
 import { freePort } from "../../support/ports.ts";
 import { PASSWORD, PostgresServer, urlOf } from "./support/server.ts";
 
-Deno.test("N34 the check foretells a start on PostgreSQL", async (t) => {
+Deno.test("the check foretells a start on PostgreSQL", async (t) => {
   await using server = await PostgresServer.start();
   const { url } = server;
   await t.step(
