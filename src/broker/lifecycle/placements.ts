@@ -19,7 +19,7 @@ import type { AppendChannel } from "../channels/append/channel.ts";
 import type { AckDrain, Flushable } from "../drain.ts";
 import type { Session } from "../session/session.ts";
 
-type Placement = WrittenNote<NoteOf<typeof PLACEMENTS>[number]>;
+type NotedPlacement = WrittenNote<NoteOf<typeof PLACEMENTS>[number]>;
 
 /**
  * Remembers at which offset a start has placed the absent subscribers of a changed channel. Storage may
@@ -29,9 +29,9 @@ type Placement = WrittenNote<NoteOf<typeof PLACEMENTS>[number]>;
 export class Placements implements Flushable {
   readonly label = "the offsets of absent subscribers in changed channels";
   /** The oldest placement of each note comes first. */
-  readonly #notes = new Map<string, readonly Placement[]>();
+  readonly #notes = new Map<string, readonly NotedPlacement[]>();
   readonly #unwritten = new Set<string>();
-  readonly #ofThisRun = new WeakSet<Placement>();
+  readonly #ofThisRun = new WeakSet<NotedPlacement>();
   readonly #writes = new Serial();
 
   /** @param provider the one that stores the sessions */
@@ -69,7 +69,7 @@ export class Placements implements Flushable {
       const at = unplaced.reduce((last, each) => Math.max(last, leftAt(each)), nowMs);
       const added = { filters, offset: end, ...nowMs >= EARLIEST_TRUE_TIME && { at } };
       this.#ofThisRun.add(added);
-      const replaces = (each: Placement) =>
+      const replaces = (each: NotedPlacement) =>
         each.offset === end && each.filters.every((filter) => filters.includes(filter));
       kept = [...kept.filter((each) => !replaces(each)), added];
     }
@@ -92,7 +92,7 @@ export class Placements implements Flushable {
     }
   }
 
-  #set(topic: string, all: readonly Placement[]): void {
+  #set(topic: string, all: readonly NotedPlacement[]): void {
     this.#notes.set(topic, all);
     this.#unwritten.add(topic);
     this.drain.add(this);
@@ -123,7 +123,7 @@ export class Placements implements Flushable {
 }
 
 /** True if the session has been absent since the placement, and subscribes to its topics. */
-function describes({ filters, at }: Placement, session: Session): boolean {
+function describes({ filters, at }: NotedPlacement, session: Session): boolean {
   // An unset clock does not tell which came first, and an older offset skips no record.
   const hasLeftLater = at !== undefined && leftAt(session) > at;
   return !hasLeftLater &&

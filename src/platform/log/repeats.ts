@@ -64,7 +64,6 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "moved a record of a group to the dead-letter channel",
   "presence events were dropped; make room in storage or memory",
   "presence waits for its storage; it is tried again every second",
-  "retention removed imported records before a session had read them",
   "retention removed records a connected consumer had not been sent",
   "retention removed records a group had not been sent",
   "retention removed records an HTTP reader had not been sent",

@@ -134,7 +134,7 @@ rules(
         await subscribed(client, "log/d11.5/a");
         const first = await client.expectPublish("log/d11.5/a");
         await client.expectPublish("log/d11.5/a");
-        // D11.42 holds for the first 30 seconds.
+        // In the first 30 seconds, an added filter would begin where the reader began.
         await house.time.pass(31_000);
         await subscribed(client, "log/d11.5/b");
         await nothingMore(client);
