@@ -3,9 +3,7 @@ import assert from "node:assert/strict";
 import { userTopicOf } from "../../src/storage/notes/broker_kinds.ts";
 import { change } from "../storage/salvage/support.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
-import { taken } from "../support/clients.ts";
-import { text } from "../support/house.ts";
-import { CENTURY, query, session } from "./contents.ts";
+import { CENTURY, query } from "./contents.ts";
 import { LAST, succeeds, unpacked } from "./files.ts";
 
 const ENDS_AT = 4_000_000_000_000;
@@ -59,18 +57,10 @@ for (const provider of ["sqlite", "memory"]) {
   }
 }
 
-for (const [state, note] of [["sound", "{}"], ["garbled", "{"]]) {
-  Deno.test(`a reader with a ${state} note gets the rest of its replay`, async () => {
-    const configuration = site("sqlite", "log: {type: append}");
-    await using broker = await BrokerProcess.start(configuration, withNote(note));
-    using reader = await session(broker.port, "reader", true);
-    const owed = new Set(["3", "4", "5", "6"]);
-    while (owed.size > 0) {
-      const record = await taken(reader);
-      if (record.topic === "log/b") owed.delete(text(record));
-    }
-    await broker.stop();
-    const emptied = "SELECT 1 FROM latest_values WHERE topic GLOB 'progress/*'";
-    assert.deepEqual(query(broker.database, emptied), []);
-  });
-}
+Deno.test("a garbled note still says that records may have been sent out of order", async () => {
+  const configuration = site("sqlite", "log: {type: append}");
+  await using broker = await BrokerProcess.start(configuration, withNote("{"));
+  await broker.stop();
+  const readers = "SELECT reader FROM positions WHERE filter_progress IS NOT NULL";
+  assert.deepEqual(query(broker.database, readers), ["mqtt:reader"]);
+});

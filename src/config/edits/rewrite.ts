@@ -63,7 +63,9 @@ class EditsDocument {
   /** @param other a document whose comments are kept too */
   *text(other?: EditsDocument): Steps<string> {
     // Below `rules: {}`, a paused rule could not be resumed by deleting its `#`.
-    for (const path of [["ingest", "routes"], ["alerts", "rules"]]) {
+    for (
+      const path of [["ingest", "routes"], ["alerts", "rules"], ...ENTRY_LISTS.map((key) => [key])]
+    ) {
       const list = this.#root.getIn(path);
       if (!isCollection(list) || list.items.length > 0) continue;
       this.#root.setIn(path, Object.assign(new Scalar(""), { type: Scalar.PLAIN }));

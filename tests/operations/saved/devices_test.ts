@@ -52,7 +52,7 @@ Deno.test("saved devices", async (context) => {
     assert.deepEqual(await set({ id, hidden: false }), [{ id, topics }]);
     assert.equal(await set({ id, topics: [] }), undefined);
     assert.equal(await set({ id, hidden: false }), undefined);
-    assert.doesNotMatch(Deno.readTextFileSync(file), /devices/, "0.8.0 refuses even an empty list");
+    assert.match(Deno.readTextFileSync(file), /^devices: *\n$/m);
   });
 
   await step("leave a table, a firing alert and a rule's wait as they are", async () => {

@@ -120,11 +120,11 @@ Deno.test("descriptions of values", async (context) => {
   });
 
   await step(
-    "leave no key that an earlier release would refuse, once they are removed",
+    "leave an empty key, once they are removed",
     async () => {
       await page.change("remove-value", { value: { topic: "doors/shed" } });
       await page.change("remove-value", { value: { topic: "doors/+", field: "$.state.contact" } });
-      assert.doesNotMatch(Deno.readTextFileSync(file), /values/);
+      assert.doesNotMatch(Deno.readTextFileSync(file), /^values:\s*[-[]/m);
       await site.restart();
       assert.deepEqual([(await page.get("edits")).values, await page.problems()], [undefined, []]);
     },
