@@ -32,7 +32,7 @@ async function publish(broker: BrokerProcess, ...payloads: string[]): Promise<vo
   }
 }
 
-/** The channels of a database, and the payloads of `plant` by offset. */
+/** The channels of a database without the broker's own logs, and the payloads of `plant` by offset. */
 function stored(path: string): { readonly channels: string[]; readonly plant: string[] } {
   const database = openDatabase(path, { readOnly: true });
   try {
@@ -41,7 +41,7 @@ function stored(path: string): { readonly channels: string[]; readonly plant: st
       "SELECT offset, payload FROM records WHERE channel = 'plant' ORDER BY offset",
     );
     return {
-      channels: channels.all().map(({ name }) => String(name)).filter((name) => name !== ""),
+      channels: channels.all().map(({ name }) => String(name)).filter((name) => /^\w/.test(name)),
       plant: records.all().map(({ offset, payload }) =>
         `${offset}:${new TextDecoder().decode(payload as Uint8Array)}`
       ),
