@@ -15,7 +15,9 @@ async function retain(client: WireClient, topic: string, payload: string): Promi
 
 function stored(file: string, topic: string): unknown[] {
   using database = openDatabase(file);
-  const sql = "SELECT CAST(payload AS TEXT) AS text FROM latest_values WHERE topic = ?";
+  // The notes on deletions that wait have a topic "claimed" too.
+  const sql = "SELECT CAST(payload AS TEXT) AS text FROM latest_values " +
+    "WHERE topic = ? AND channel != '$saguin/limits'";
   return database.prepare(sql).all(topic).map(({ text }) => text);
 }
 
