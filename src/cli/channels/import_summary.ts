@@ -101,7 +101,6 @@ function overtaken(readers: readonly ListedReader[]): string[] {
   const names = readers.slice(0, MOST_NAMED).map(({ kind, name }) => `${kind} ${name}`);
   if (readers.length > MOST_NAMED) names.push(`and ${readers.length - MOST_NAMED} more`);
   return [
-    `Retention will delete earlier records that these have not read: ${names.join(", ")}. ` +
-    "A session that loses a record of its topics starts anew.",
+    `Retention will delete earlier records that these have not read: ${names.join(", ")}.`,
   ];
 }
