@@ -23,6 +23,9 @@ export const ALERT_NOTES = "$saguin/alerts";
 /** The users who are managed at run time. */
 export const USER_NOTES = "$saguin/users";
 
+/** The retention that is in force, and the deletions that wait. */
+export const LIMIT_NOTES = "$saguin/limits";
+
 /** The fetched keys that verify tokens. */
 export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 

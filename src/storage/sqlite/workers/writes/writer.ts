@@ -24,6 +24,7 @@ import {
   type PackedPublishes,
   type PublishAnswer,
   type Read,
+  RowKind,
   type Sizes,
   type WorkerReply,
   type Write,
@@ -60,6 +61,7 @@ import {
   rowUsesAlertsShare,
   withoutExtras,
 } from "../../../database/writes/reserve.ts";
+import { LIMIT_NOTES } from "../../../notes/rows.ts";
 import { summingNotes } from "../../checksums/notes.ts";
 import { errorText } from "../../../../platform/log/log.ts";
 import { Writes } from "./writes.ts";
@@ -341,12 +343,21 @@ export class SqliteWriter {
       } catch (error) {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
-        if (fault.atBound && this.#makeRoom(room, touched)) continue;
+        if (fault.atBound && this.#mayEvict(rows) && this.#makeRoom(room, touched)) continue;
         if (this.#recovers(fault, "none", attempts++)) continue;
         if (cannotWrite(error) && !isFull(error)) return { failure, counters: countersOf(touched) };
         return this.#publishApart(pack, failure, touched);
       }
     }
+  }
+
+  /** The notes that delay deletions must delete nothing themselves. They use the reserve instead. */
+  #mayEvict(rows: Unpacker): boolean {
+    for (rows.rewind(); rows.next();) {
+      const isNote = (rows.kind & ~FIRST_OF_ENTRY) === RowKind.Set;
+      if (!isNote || this.#channels.at(rows.tag).name !== LIMIT_NOTES) return true;
+    }
+    return false;
   }
 
   /**
