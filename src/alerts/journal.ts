@@ -191,8 +191,7 @@ export class AlertJournal {
     const publish = new UrgentPublish(this.publisher, request);
     this.#lastNumber = number;
     const change = { key: `change/${number}`, message, publish, noted: false };
-    if (!this.#changes.has(topic)) this.#changes.set(topic, []);
-    this.#changes.get(topic)!.push(change);
+    this.#changes.getOrInsert(topic, []).push(change);
     this.waiting++;
     return change;
   }

@@ -195,8 +195,7 @@ export class WatchedRow {
   }
 
   #sourceOfKey(key: RuleColumn): ColumnSource {
-    if (!keySources.has(key)) keySources.set(key, queriedColumn(key.name).source);
-    const source = keySources.get(key)!;
+    const source = keySources.getOrInsertComputed(key, () => queriedColumn(key.name).source);
     if (this.#values!.found(source) !== null || !/[_.]/.test(key.name)) return source;
     const name = columnName(key.name);
     const path = pathNamed(this.#parsed, name) ??

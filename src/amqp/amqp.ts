@@ -96,11 +96,10 @@ export class Amqp {
   }
 
   publishingOf(host: VirtualHost): Publishing {
-    let publishing = this.#publishing.get(host);
-    if (publishing === undefined) {
-      this.#publishing.set(host, publishing = new Publishing(host, withoutMqtt(host)));
-    }
-    return publishing;
+    return this.#publishing.getOrInsertComputed(
+      host,
+      () => new Publishing(host, withoutMqtt(host)),
+    );
   }
 
   /**

@@ -305,9 +305,7 @@ export class VirtualHost implements QueueHost {
     this.queues.set(name, queue);
     const { owner } = options;
     if (owner !== undefined) {
-      const owned = this.#owned.get(owner);
-      if (owned === undefined) this.#owned.set(owner, new Set([queue]));
-      else owned.add(queue);
+      this.#owned.getOrInsert(owner, new Set()).add(queue);
     }
     return queue;
   }

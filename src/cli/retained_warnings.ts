@@ -58,8 +58,7 @@ export async function retainedWarnings(
     for await (const { topic, timestamp } of isAway ? [] : retainedTopics(provider)) {
       const channel = holders.holder(topic);
       if (channel === undefined || !deletes(channel, timestamp)) continue;
-      if (!lost.has(channel)) lost.set(channel, { count: 0, example: topic });
-      lost.get(channel)!.count++;
+      lost.getOrInsert(channel, { count: 0, example: topic }).count++;
     }
   } catch (error) {
     uncounted = `they were not counted, because provider ${provider.name} cannot be read: ` +

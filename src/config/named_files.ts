@@ -70,9 +70,7 @@ export class NamedFiles {
     for (const setting of block.settings.values()) {
       const { key: { kind }, value } = setting;
       if (kind.of !== "path" || kind.read !== true || typeof value !== "string") continue;
-      const mentions = this.#mentions.get(value);
-      if (mentions === undefined) this.#mentions.set(value, [setting]);
-      else mentions.push(setting);
+      this.#mentions.getOrInsert(value, []).push(setting);
     }
     for (const under of block.blocks.values()) this.#collect(under);
     for (const items of block.lists.values()) {

@@ -66,8 +66,7 @@ export class ImportReport {
   }
 
   readonly remark: ImportRemark = (what, first) => {
-    if (!this.#remarks.has(what)) this.#remarks.set(what, { count: 0, first });
-    this.#remarks.get(what)!.count++;
+    this.#remarks.getOrInsert(what, { count: 0, first }).count++;
   };
 
   unusedTag(tag: string): void {

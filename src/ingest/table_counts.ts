@@ -238,12 +238,7 @@ export class TableCounts {
   }
 
   #recentOf(column: string): RecentValues {
-    let recent = this.#recent.get(column);
-    if (recent === undefined) {
-      recent = new RecentValues();
-      this.#recent.set(column, recent);
-    }
-    return recent;
+    return this.#recent.getOrInsertComputed(column, () => new RecentValues());
   }
 
   #offered(advice: Advice, column: string, topic: string): Advice {

@@ -71,8 +71,7 @@ export class AclFile {
       );
       return this.unnamed;
     }
-    if (!this.users.has(name)) this.users.set(name, []);
-    return this.users.get(name)!;
+    return this.users.getOrInsert(name, []);
   }
 
   #rule(at: Remark, isPattern: boolean): AclLine | undefined {

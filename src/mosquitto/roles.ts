@@ -8,8 +8,7 @@ export class AclRoles {
   /** Creates a role or reuses an identical one, and returns its name. */
   define(wanted: string, rules: readonly object[]): string {
     const key = JSON.stringify([wanted, rules]);
-    const name = this.#names.get(key) ?? this.#freeName(wanted);
-    this.#names.set(key, name);
+    const name = this.#names.getOrInsertComputed(key, () => this.#freeName(wanted));
     this.all.set(name, rules);
     return name;
   }

@@ -40,9 +40,7 @@ const OF_SENDER: readonly number[] = [
 const states = new WeakMap<TracedConnection, TraceState>();
 
 function stateOf(connection: TracedConnection): TraceState {
-  const state = states.get(connection) ?? { topics: new Map() };
-  states.set(connection, state);
-  return state;
+  return states.getOrInsertComputed(connection, () => ({ topics: new Map() }));
 }
 
 function note(

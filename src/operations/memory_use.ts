@@ -35,9 +35,7 @@ export function holderRows(holders = memory.holdings().holders) {
 const holdingsOfScrape = new WeakMap<Scrape, Holdings>();
 
 function holdingsOf(scrape: Scrape): Holdings {
-  let holdings = holdingsOfScrape.get(scrape);
-  if (holdings === undefined) holdingsOfScrape.set(scrape, holdings = memory.holdings());
-  return holdings;
+  return holdingsOfScrape.getOrInsertComputed(scrape, () => memory.holdings());
 }
 
 function level(): number {

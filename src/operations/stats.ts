@@ -233,11 +233,10 @@ function reachedBySlices(
   const channels = new Set<string>();
   for (const { filter, partitions } of session.subscriptions.values()) {
     if (partitions === undefined) continue;
-    let names = reached.get(filter);
-    if (names === undefined) {
-      names = routes.touched(filter).map(({ name }) => name);
-      reached.set(filter, names);
-    }
+    const names = reached.getOrInsertComputed(
+      filter,
+      () => routes.touched(filter).map(({ name }) => name),
+    );
     for (const name of names) channels.add(name);
   }
   return channels;

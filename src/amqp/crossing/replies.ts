@@ -72,9 +72,7 @@ export class Replies {
     const queue = host.addressed(key);
     const topic = host.responseTopics.answeredBy(user, message)?.topic;
     if (queue !== undefined && topic === undefined) {
-      const senders = this.#senders.get(queue);
-      if (senders === undefined) this.#senders.set(queue, new Set([userOf(user)]));
-      else senders.add(userOf(user));
+      this.#senders.getOrInsert(queue, new Set()).add(userOf(user));
     } else if (
       queue === undefined && topic !== undefined &&
       !host.permissions.mayPublishTo(user, topic, bodyBytes(message) === 0)

@@ -60,13 +60,10 @@ export class DeadLetters {
   add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void {
     // MQTT publishes can overflow queues during a stop. The next start dead-letters those.
     if (this.#stopped) return;
-    let line = this.#lines.get(queue);
-    if (line === undefined) {
-      this.#lines.set(
-        queue,
-        line = new DeadLetterBacklog(queue, this.host, () => this.#lines.delete(queue)),
-      );
-    }
+    const line = this.#lines.getOrInsertComputed(
+      queue,
+      () => new DeadLetterBacklog(queue, this.host, () => this.#lines.delete(queue)),
+    );
     line.add({ entry, reason, policyAtDeath: queue.policy });
   }
 

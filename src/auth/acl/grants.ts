@@ -54,17 +54,14 @@ export class RoleGrants {
 
   #open(rule: NarrowedRule, verb: Verb): void {
     const byVerb = this.#topicsByVerb(rule);
-    let topics = byVerb.get(verb);
-    if (topics === undefined) byVerb.set(verb, topics = new PermittedTopics());
+    const topics = byVerb.getOrInsertComputed(verb, () => new PermittedTopics());
     if (rule.kind === "channel" && rule.written === undefined) topics.whole = true;
     for (const filter of rule.filters) topics.add(filter);
   }
 
   #topicsByVerb(rule: NarrowedRule): TopicsByVerb {
     if (rule.kind === "topic") return rule.deny ? this.deniedTopics ??= new Map() : this.#topics;
-    let byVerb = this.#channels.get(rule.channel);
-    if (byVerb === undefined) this.#channels.set(rule.channel, byVerb = new Map());
-    return byVerb;
+    return this.#channels.getOrInsert(rule.channel, new Map());
   }
 
   permitted(verb: Verb, channel: string | undefined): PermittedTopics | undefined {

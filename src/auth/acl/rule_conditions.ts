@@ -50,8 +50,7 @@ export class RuleConditions {
   holds(name: ClientCondition, value: string | undefined): boolean | undefined {
     if (!value) return undefined;
     const key = `${name} ${value}`;
-    if (!this.#results.has(key)) this.#results.set(key, this.#evaluate(name, value));
-    return this.#results.get(key);
+    return this.#results.getOrInsertComputed(key, () => this.#evaluate(name, value));
   }
 
   #evaluate(name: ClientCondition, value: string): boolean | undefined {

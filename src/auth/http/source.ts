@@ -216,14 +216,10 @@ export class BackEndSource implements LoginSource {
       return known;
     }
     if (full) throw endpoint.busy("half of limits.max_connections already wait for it");
-    let asking = this.#asking.get(key);
-    if (asking === undefined) {
-      asking = endpoint.ask(request, read)
+    return this.#asking.getOrInsertComputed(key, () =>
+      endpoint.ask(request, read)
         .then((verdict) => this.#remember(key, verdict, endpoint.options.question === "superuser"))
-        .finally(() => this.#asking.delete(key));
-      this.#asking.set(key, asking);
-    }
-    return asking;
+        .finally(() => this.#asking.delete(key)));
   }
 
   /** @param refusesNobody true if a no only withholds further rights, and so is kept like a yes */

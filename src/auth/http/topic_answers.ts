@@ -57,12 +57,10 @@ export class TopicAnswers {
   /** Resolves to the answer, or to undefined if the back end has failed. It never rejects. */
   ask(asker: AskedAbout, access: TopicAccess, topic: string): Promise<boolean | undefined> {
     const key = keyOf(asker, access, topic);
-    let asking = this.#asking.get(key);
-    if (asking === undefined) {
-      asking = this.#send(key, asker, access, topic).finally(() => this.#asking.delete(key));
-      this.#asking.set(key, asking);
-    }
-    return asking;
+    return this.#asking.getOrInsertComputed(
+      key,
+      () => this.#send(key, asker, access, topic).finally(() => this.#asking.delete(key)),
+    );
   }
 
   async #send(key: string, asker: AskedAbout, access: TopicAccess, topic: string) {

@@ -71,8 +71,7 @@ export class Signatures {
   }
 
   async #signedBy({ text, alg }: Token, key: TokenKey): Promise<Uint8Array | undefined> {
-    let imported = this.#imported.get(key);
-    if (imported === undefined) this.#imported.set(key, imported = new Map());
+    const imported = this.#imported.getOrInsert(key, new Map());
     if (!imported.has(alg)) imported.set(alg, importJWK({ ...key.jwk }, alg));
     try {
       return (await compactVerify(text, await imported.get(alg)!, { algorithms: [alg] })).payload;

@@ -113,8 +113,7 @@ async function openOrdinary(
   for (const store of history.buffers.toSorted((a, b) => Number(isOwn(a)) - Number(isOwn(b)))) {
     const start = await history.startIn(store, rule);
     if (!isOwn(store) && (start === undefined || !history.mayHold(store))) continue;
-    const readers = history.bufferReaders.get(store) ?? [];
-    history.bufferReaders.set(store, readers);
+    const readers = history.bufferReaders.getOrInsert(store, []);
     const older = [...buffers];
     const waits = () => older.some(({ drained }) => !drained);
     buffers.push(await KeptSource.open(rule, { store, room, limits, start, readers, waits }, lane));

@@ -61,8 +61,7 @@ export class PendingCleanup {
   ): Promise<boolean> {
     const writes = ofWill === undefined ? others : [...others, ofWill];
     if (writes.length === 0) return true;
-    let left = this.#left.get(clientId);
-    if (left === undefined) this.#left.set(clientId, left = new Set());
+    const left = this.#left.getOrInsert(clientId, new Set());
     for (const write of writes) {
       left.add(new Drop(write, (error) => this.#refused(clientId, error), write === ofWill));
     }

@@ -396,7 +396,5 @@ function owed(session: Session, { offset, message }: StoredRecord): boolean {
 }
 
 function addTo<T>(lists: Map<Offset, T[]>, offset: Offset, item: T): void {
-  const list = lists.get(offset);
-  if (list === undefined) lists.set(offset, [item]);
-  else list.push(item);
+  lists.getOrInsert(offset, []).push(item);
 }

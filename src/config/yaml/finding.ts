@@ -86,9 +86,7 @@ export class Findings {
   #byFile(mainFile: string): [file: string, found: Finding[]][] {
     const files = new Map<string, Finding[]>([[mainFile, []]]);
     for (const finding of this.#found) {
-      const of = files.get(finding.place.file);
-      if (of === undefined) files.set(finding.place.file, [finding]);
-      else of.push(finding);
+      files.getOrInsert(finding.place.file, []).push(finding);
     }
     return [...files].filter(([, all]) => all.length > 0).map(([file, all]) => [
       file,

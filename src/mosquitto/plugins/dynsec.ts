@@ -87,8 +87,7 @@ export class Dynsec implements AccessPlugin {
     const rolesOf = (client: Pick<DynsecClient, "name" | "roles" | "groups">) => {
       const assigned = roles.assign(client, aclFile && fallbackOf(aclFile, client.name));
       for (const difference of assigned.differences) {
-        if (!concerned.has(difference)) concerned.set(difference, []);
-        concerned.get(difference)!.push(client.name);
+        concerned.getOrInsert(difference, []).push(client.name);
       }
       return assigned.roles;
     };

@@ -62,8 +62,7 @@ async function* textOf(
   const times = new Map<number, string>();
   const timeText = (at: number) => {
     if (times.size === MOST_TIMES) times.clear();
-    if (!times.has(at)) times.set(at, csvTime(zone.text(at), csv ?? "csv"));
-    return times.get(at)!;
+    return times.getOrInsertComputed(at, () => csvTime(zone.text(at), csv ?? "csv"));
   };
   const shown = (cell: Cell, i: number) =>
     isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST

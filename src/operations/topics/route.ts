@@ -195,8 +195,7 @@ export class TopicsRoute {
     await visit((seen) => {
       if (!seen.topic.startsWith(prefix)) return;
       const topic = seen.topic.slice(0, levelEnd(seen.topic, prefix.length));
-      let branch = branches.get(topic);
-      if (branch === undefined) branches.set(topic, branch = new TopicBranch(topic));
+      const branch = branches.getOrInsertComputed(topic, () => new TopicBranch(topic));
       branch.add(seen, this.#seen.now);
     });
     await visitAll(branches.values(), clock, (branch) => listing.keep(branch));

@@ -231,8 +231,7 @@ export class DatabaseChannels implements ChannelData {
   }
 
   #rowsOf(kind: StoreKind): Promise<StoredRows> {
-    if (!this.#rows.has(kind)) this.#rows.set(kind, StoredRows.open(this.data, kind));
-    return this.#rows.get(kind)!;
+    return this.#rows.getOrInsertComputed(kind, () => StoredRows.open(this.data, kind));
   }
 
   [Symbol.asyncDispose](): PromiseLike<void> {

@@ -340,8 +340,7 @@ export class RuleReader {
     ) ?? [];
     const verbs = valid.filter((verb) => texts.some(({ text }) => text === verb));
     const name = verbs.join();
-    if (!this.#verbLists.has(name)) this.#verbLists.set(name, verbs);
-    return this.#verbLists.get(name)!;
+    return this.#verbLists.getOrInsert(name, verbs);
   }
 
   /** Returns the `valid` words of the list `name`. `special` can give its own error text. */

@@ -112,8 +112,7 @@ export class QueueWorker implements DeliverySource, Worker {
   readonly #waiting: Set<QueueWorker>;
 
   constructor(readonly session: Session, private readonly events: WorkerEvents) {
-    const order = jobOrders.get(session) ?? new JobOrder();
-    jobOrders.set(session, order);
+    const order = jobOrders.getOrInsertComputed(session, () => new JobOrder());
     this.jobs = new HeldJobs(events.terms, order);
     this.#waiting = waitingWorkers.get(session) ?? new Set();
     waitingWorkers.set(session, this.#waiting);

@@ -17,8 +17,7 @@ export class NewPlaces {
 
   /** @param path is absolute and normalised */
   of(path: string): string {
-    if (!this.#given.has(path)) this.#given.set(path, `${this.folder}/${this.#freeName(path)}`);
-    return this.#given.get(path)!;
+    return this.#given.getOrInsertComputed(path, () => `${this.folder}/${this.#freeName(path)}`);
   }
 
   #freeName(path: string): string {

@@ -207,8 +207,7 @@ export class RollupCheck {
     const { length } = this.#definition.by;
     let key = "";
     for (let i = 0; i < length; i++) key += keyPart(row[places[i]]);
-    let counts = groups.get(key);
-    if (counts === undefined) groups.set(key, counts = new Array(places.length - length).fill(0));
+    const counts = groups.getOrInsertComputed(key, () => new Array(places.length - length).fill(0));
     for (let i = 0; i < counts.length; i++) counts[i] += amountOf(row[places[length + i]]);
   }
 }

@@ -55,8 +55,7 @@ export class Losses {
   placeholders = 0;
 
   addRecords(channel: string, count: number, first?: Offset): void {
-    const loss = this.channels.get(channel) ?? { channel, count: 0, offsets: [] };
-    this.channels.set(channel, loss);
+    const loss = this.channels.getOrInsert(channel, { channel, count: 0, offsets: [] });
     loss.count += count;
     if (first === undefined) return;
     const before = loss.offsets.at(-1);

@@ -65,9 +65,7 @@ export class IngestStamps {
   }
 
   #before(epoch: bigint): readonly number[] {
-    let ids = this.#beforeEpoch.get(epoch);
-    if (ids === undefined) this.#beforeEpoch.set(epoch, ids = this.#highestIds(this.#names));
-    return ids;
+    return this.#beforeEpoch.getOrInsertComputed(epoch, () => this.#highestIds(this.#names));
   }
 
   #highestIds(names: readonly string[]): number[] {

@@ -74,8 +74,7 @@ function groupsOf(database: DatabaseSync): GroupImage[] {
   );
   for (const row of rows) {
     const name = row.share_group as string;
-    let list = returned.get(name);
-    if (list === undefined) returned.set(name, list = []);
+    const list = returned.getOrInsert(name, []);
     list.push(exact(row.offset));
   }
   const groups = cached(database, "SELECT name, cursor FROM share_groups ORDER BY name");
