@@ -2,7 +2,7 @@
 import { compactVerify } from "jose/jws/compact/verify";
 import { decodeProtectedHeader } from "jose/decode/protected_header";
 import { importJWK } from "jose/key/import";
-import { Fifo } from "../../platform/collections/fifo.ts";
+import { Slots } from "../../platform/async/slots.ts";
 import type { TokenKey } from "./keys.ts";
 
 const CHECKS_AT_ONCE = 4;
@@ -44,8 +44,7 @@ export function keysFor({ alg, kid }: Token, keys: readonly TokenKey[]): TokenKe
 
 export class Signatures {
   readonly #imported = new WeakMap<TokenKey, Map<string, ReturnType<typeof importJWK>>>();
-  readonly #waiting = new Fifo<() => void>();
-  #atWork = 0;
+  readonly #slots = new Slots(CHECKS_AT_ONCE);
 
   /** Returns the claims and the key that signed them, or undefined if none of `keys` did. */
   async verify(
@@ -54,20 +53,14 @@ export class Signatures {
     gone: () => boolean,
   ): Promise<SignedClaims | undefined> {
     if (keys.length === 0) return undefined;
-    if (this.#atWork < CHECKS_AT_ONCE) this.#atWork++;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    try {
+    return await this.#slots.run(async () => {
       for (const key of keys) {
         if (gone()) break;
         const payload = await this.#signedBy(token, key);
         if (payload !== undefined) return { key, claims: claimsIn(payload) };
       }
       return undefined;
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#atWork--;
-      else next();
-    }
+    });
   }
 
   async #signedBy({ text, alg }: Token, key: TokenKey): Promise<Uint8Array | undefined> {

@@ -1,7 +1,7 @@
 /** These are measured only when `/metrics` is requested. */
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
-import type { Family } from "../../platform/exposition.ts";
+import { type Family, single } from "../../platform/exposition.ts";
 
 export interface RuntimeFigures {
   readonly heapUsed: number;
@@ -43,51 +43,42 @@ export function readRuntime(
   };
 }
 
-function one(
-  name: string,
-  type: Family<RuntimeFigures>["type"],
-  help: string,
-  value: (figures: RuntimeFigures) => number,
-): Family<RuntimeFigures> {
-  return { name, type, labels: [], help, samples: (figures, add) => add(value(figures)) };
-}
-
 /**
  * The heap metrics describe only the main thread. The memory of storage worker threads appears only
  * in the process's resident size.
  */
 export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
-  one(
+  single(
     "saguin_runtime_heap_used_bytes",
     "gauge",
     "Bytes of the main heap in use, garbage not yet collected included.",
     ({ heapUsed }) => heapUsed,
   ),
-  one(
+  single(
     "saguin_runtime_heap_bytes",
     "gauge",
     "Bytes that the main heap has reserved.",
     ({ heapTotal }) => heapTotal,
   ),
-  one(
+  single(
     "saguin_runtime_heap_limit_bytes",
     "gauge",
     "Size limit of the main heap; the process exits when it is reached.",
     ({ heapLimit }) => heapLimit,
   ),
-  one(
+  single(
     "saguin_runtime_external_bytes",
     "gauge",
     "Bytes outside the main heap that its objects hold, payloads among them.",
     ({ external }) => external,
   ),
-  one(
+  single(
     "saguin_runtime_resident_bytes",
     "gauge",
     "Resident memory of the process, storage workers included.",
     ({ resident }) => resident,
   ),
-  one(
+  single(
     "saguin_runtime_allocated_bytes_total",
     "counter",
     "Bytes allocated on the main heap.",
@@ -103,19 +94,19 @@ export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
       add(cpuUser, "user");
     },
   },
-  one(
+  single(
     "saguin_runtime_event_loop_lag_seconds",
     "gauge",
     "Seconds that this scrape waited for a turn of the event loop.",
     ({ lag }) => lag,
   ),
-  one(
+  single(
     "saguin_runtime_timers_fired_total",
     "counter",
     "Timers of the broker that have fired.",
     ({ timersFired }) => timersFired,
   ),
-  one(
+  single(
     "saguin_runtime_timers_late_seconds_total",
     "counter",
     "Total seconds by which the broker's timers fired late.",

@@ -1,3 +1,4 @@
+import { Heap } from "../../platform/collections/heap.ts";
 import type { Offset } from "../record.ts";
 
 /**
@@ -21,10 +22,8 @@ interface ReturnedJob {
 interface ReturnedJobSlot extends ReturnedJob {
   due: boolean;
   /** This job's position in the array of the binary heap that holds it. */
-  index: number;
+  heapIndex: number;
 }
-
-type Before = (a: ReturnedJobSlot, b: ReturnedJobSlot) => boolean;
 
 /**
  * Tracks the requeued jobs of one work queue in two heaps. Jobs that wait for their retry delay are
@@ -32,8 +31,8 @@ type Before = (a: ReturnedJobSlot, b: ReturnedJobSlot) => boolean;
  */
 export class ReturnedJobs {
   #byOffset = new Map<Offset, ReturnedJobSlot>();
-  #waiting: ReturnedJobSlot[] = [];
-  #ready: ReturnedJobSlot[] = [];
+  #waiting = new Heap<ReturnedJobSlot>(endsSooner);
+  #ready = new Heap<ReturnedJobSlot>((a, b) => a.offset < b.offset);
 
   get size(): number {
     return this.#byOffset.size;
@@ -41,7 +40,7 @@ export class ReturnedJobs {
 
   /** Infinity if there are no requeued jobs. */
   get nextReadyAt(): number {
-    return (this.#ready[0] ?? this.#waiting[0])?.readyAt ?? Infinity;
+    return (this.#ready.first ?? this.#waiting.first)?.readyAt ?? Infinity;
   }
 
   has(offset: Offset): boolean {
@@ -53,11 +52,11 @@ export class ReturnedJobs {
    * returned.
    */
   add(job: ReturnedJob): ReturnedJob | undefined {
-    const slot: ReturnedJobSlot = { ...job, due: false, index: 0 };
+    const slot: ReturnedJobSlot = { ...job, due: false, heapIndex: -1 };
     this.#byOffset.set(job.offset, slot);
-    push(this.#waiting, slot, endsSooner);
+    this.#waiting.add(slot);
     if (this.#byOffset.size <= MOST_RETURNED_JOBS) return undefined;
-    const given = this.#waiting[0];
+    const given = this.#waiting.first!;
     this.remove(given.offset);
     return given;
   }
@@ -66,8 +65,8 @@ export class ReturnedJobs {
     const slot = this.#byOffset.get(offset);
     if (slot === undefined) return undefined;
     this.#byOffset.delete(offset);
-    if (slot.due) take(this.#ready, slot, standsLower);
-    else take(this.#waiting, slot, endsSooner);
+    if (slot.due) this.#ready.remove(slot);
+    else this.#waiting.remove(slot);
     return slot;
   }
 
@@ -76,59 +75,16 @@ export class ReturnedJobs {
    * offset. The job is not removed.
    */
   lowestReady(now: number): ReturnedJob | undefined {
-    while (this.#waiting.length > 0 && this.#waiting[0].readyAt <= now) {
-      const slot = this.#waiting[0];
-      take(this.#waiting, slot, endsSooner);
+    while (this.#waiting.first !== undefined && this.#waiting.first.readyAt <= now) {
+      const slot = this.#waiting.first;
+      this.#waiting.remove(slot);
       slot.due = true;
-      push(this.#ready, slot, standsLower);
+      this.#ready.add(slot);
     }
-    return this.#ready[0];
+    return this.#ready.first;
   }
 }
 
-const endsSooner: Before = (a, b) =>
-  a.readyAt < b.readyAt || (a.readyAt === b.readyAt && a.offset < b.offset);
-
-const standsLower: Before = (a, b) => a.offset < b.offset;
-
-function push(heap: ReturnedJobSlot[], slot: ReturnedJobSlot, before: Before): void {
-  slot.index = heap.length;
-  heap.push(slot);
-  rise(heap, slot.index, before);
-}
-
-function take(heap: ReturnedJobSlot[], slot: ReturnedJobSlot, before: Before): void {
-  const last = heap.pop()!;
-  if (last === slot) return;
-  heap[slot.index] = last;
-  last.index = slot.index;
-  sink(heap, last.index, before);
-  rise(heap, last.index, before);
-}
-
-function swap(heap: ReturnedJobSlot[], i: number, j: number): void {
-  [heap[i], heap[j]] = [heap[j], heap[i]];
-  heap[i].index = i;
-  heap[j].index = j;
-}
-
-function rise(heap: ReturnedJobSlot[], from: number, before: Before): void {
-  for (let i = from; i > 0;) {
-    const parent = (i - 1) >> 1;
-    if (!before(heap[i], heap[parent])) return;
-    swap(heap, i, parent);
-    i = parent;
-  }
-}
-
-function sink(heap: ReturnedJobSlot[], from: number, before: Before): void {
-  for (let i = from;;) {
-    let least = i;
-    const left = 2 * i + 1;
-    if (left < heap.length && before(heap[left], heap[least])) least = left;
-    if (left + 1 < heap.length && before(heap[left + 1], heap[least])) least = left + 1;
-    if (least === i) return;
-    swap(heap, i, least);
-    i = least;
-  }
+function endsSooner(a: ReturnedJob, b: ReturnedJob): boolean {
+  return a.readyAt < b.readyAt || (a.readyAt === b.readyAt && a.offset < b.offset);
 }
