@@ -4,7 +4,6 @@
  * text. Those properties are stored in one reserved header, as JSON with base64 values.
  */
 import { AMQP_PROPERTIES_HEADER } from "../../broker/session/delivery.ts";
-import { decodeBase64, encodeBase64 } from "../../storage/database/columns/base64.ts";
 import type { Message } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
 import { readHeaders } from "../wire/headers.ts";
@@ -40,14 +39,14 @@ export function encodeJobProperties(message: AmqpMessage, converted: number): st
   if (message.propertyBytes <= 3 && propertiesOf(message).priority === undefined) return undefined;
   const properties = propertiesOf(message);
   const kept: Partial<Record<PropertyName, string>> = {};
-  for (const name of KEPT) if (properties[name]) kept[name] = encodeBase64(properties[name]);
+  for (const name of KEPT) if (properties[name]) kept[name] = properties[name].toBase64();
   // The routing headers and the broker's own headers never reach a worker.
   const table = new Map(
     [...readHeaders(properties.headers)].filter(([name]) => !/^(B?CC$|saguin-)/.test(name)),
   );
   if (table.size !== converted || table.values().some(({ type }) => type !== "S")) {
     const bytes = encodeTable(table);
-    if (bytes.length <= MOST_TABLE_BYTES) kept.headers = encodeBase64(bytes);
+    if (bytes.length <= MOST_TABLE_BYTES) kept.headers = bytes.toBase64();
   }
   return Object.keys(kept).length === 0 ? undefined : JSON.stringify(kept);
 }
@@ -62,9 +61,11 @@ export function restoreJobProperties(
   if (text === undefined) return;
   const kept: Partial<Record<PropertyName, string>> = JSON.parse(text);
   for (const name of KEPT) {
-    if (kept[name] !== undefined) properties[name] = decodeBase64(kept[name]);
+    if (kept[name] !== undefined) properties[name] = Uint8Array.fromBase64(kept[name]);
   }
-  const headers = kept.headers === undefined ? properties.headers : decodeBase64(kept.headers);
+  const headers = kept.headers === undefined
+    ? properties.headers
+    : Uint8Array.fromBase64(kept.headers);
   const table = new Map([...readHeaders(headers), ...labels]);
   if (kept.message_id !== undefined) table.set("saguin-id", textField(job.messageId));
   properties.headers = encodeTable(table);

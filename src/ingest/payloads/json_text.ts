@@ -1,4 +1,3 @@
-import { encodeBase64 } from "../../storage/database/columns/base64.ts";
 import { MOST_ROW_TEXT, TooManyRows } from "./decoded.ts";
 
 export const DEEPEST = 200;
@@ -44,7 +43,7 @@ class JsonWriter {
     } else if (typeof value !== "object" || value === null) {
       this.#add(JSON.stringify(value ?? null));
     } else if (value instanceof SerialisedJson) this.#add(value.text);
-    else if (value instanceof Uint8Array) this.#add(`"${encodeBase64(value)}"`);
+    else if (value instanceof Uint8Array) this.#add(`"${value.toBase64()}"`);
     else if (value instanceof Map) this.#members(value, depth);
     else if (Symbol.iterator in value) this.#items(value as Iterable<unknown>, depth);
     else this.#fields(value as Record<string, unknown>, depth);

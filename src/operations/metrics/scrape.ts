@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer";
 import { zlib } from "../../platform/late_modules.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/time/clock.ts";
@@ -77,18 +78,8 @@ export class Scrapes {
       await pace.yieldIfDue();
       pieces.push(encoder.encode(familyText(family, scrape)));
     }
-    return joined(pieces);
+    return Buffer.concat(pieces);
   }
-}
-
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    bytes.set(piece, at);
-    at += piece.length;
-  }
-  return bytes;
 }
 
 /**
@@ -110,5 +101,5 @@ async function zipped(body: Uint8Array, pace: Pace): Promise<Uint8Array> {
   }
   stream.end();
   await ended;
-  return joined(pieces);
+  return Buffer.concat(pieces);
 }

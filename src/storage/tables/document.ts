@@ -1,4 +1,3 @@
-import { encodeBase64 } from "../database/columns/base64.ts";
 import { repairedJson, withLatin1 } from "./repair.ts";
 import { Spellings } from "./spellings.ts";
 
@@ -93,7 +92,7 @@ function repaired(text: string, original: string): Document | undefined {
 }
 
 export function binaryDocument(payload: Uint8Array): string {
-  return `{"payload_b64":"${encodeBase64(payload)}"}`;
+  return `{"payload_b64":"${payload.toBase64()}"}`;
 }
 
 export function textDocument(text: string): string {

@@ -1,4 +1,3 @@
-import { decodeBase64, encodeBase64 } from "./base64.ts";
 import type { Headers, PublishProperties } from "../../record.ts";
 import { NO_HEADERS, NO_PROPERTIES } from "../../record.ts";
 
@@ -19,7 +18,7 @@ export function propertiesText(properties: PublishProperties): string {
   if (properties === NO_PROPERTIES) return "";
   const { correlationData, ...plain } = properties;
   if (correlationData !== undefined) {
-    return JSON.stringify({ ...plain, correlationData: encodeBase64(correlationData) });
+    return JSON.stringify({ ...plain, correlationData: correlationData.toBase64() });
   }
   const text = JSON.stringify(plain);
   return text === "{}" ? "" : text;
@@ -29,5 +28,5 @@ export function parseProperties(text: string): PublishProperties {
   if (text === "") return NO_PROPERTIES;
   const parsed = JSON.parse(text);
   if (parsed.correlationData === undefined) return parsed;
-  return { ...parsed, correlationData: decodeBase64(parsed.correlationData) };
+  return { ...parsed, correlationData: Uint8Array.fromBase64(parsed.correlationData) };
 }

@@ -1,7 +1,6 @@
 /** Encodes and decodes the parts of a session that are stored as JSON columns. */
 import type { Login, StoredSubscription, StoredWill } from "../../contract.ts";
 import { parseLogin } from "../../sessions/login_text.ts";
-import { decodeBase64, encodeBase64 } from "./base64.ts";
 
 export function storedLogin(clientId: string, text: string): Login {
   const login = parseLogin(text);
@@ -13,10 +12,10 @@ export function willText(will: StoredWill): string {
   const { correlationData } = will.properties;
   return JSON.stringify({
     ...will,
-    payload: encodeBase64(will.payload),
+    payload: will.payload.toBase64(),
     properties: correlationData === undefined
       ? will.properties
-      : { ...will.properties, correlationData: encodeBase64(correlationData) },
+      : { ...will.properties, correlationData: correlationData.toBase64() },
   });
 }
 
@@ -26,10 +25,10 @@ export function parseWill(text: string | null): StoredWill | undefined {
   const { correlationData } = will.properties;
   return {
     ...will,
-    payload: decodeBase64(will.payload),
+    payload: Uint8Array.fromBase64(will.payload),
     properties: correlationData === undefined
       ? will.properties
-      : { ...will.properties, correlationData: decodeBase64(correlationData) },
+      : { ...will.properties, correlationData: Uint8Array.fromBase64(correlationData) },
   };
 }
 
