@@ -6,6 +6,7 @@
  * machine that wrote them, which is assumed to be little-endian. All other numbers are big-endian.
  */
 import type { Buffer } from "node:buffer";
+import { bisect } from "../platform/collections/bisect.ts";
 import type { StoredSubscription } from "../storage/contract.ts";
 import type { QoS } from "../storage/record.ts";
 import { DatabaseFile, pieces } from "./database_file.ts";
@@ -127,14 +128,8 @@ export class SavedState implements Disposable {
    */
   #numberOf(chunk: Buffer): MessageNumber | undefined {
     const id = idOf(chunk);
-    let low = 0;
-    let high = this.#ids.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#ids[middle] < id) low = middle + 1;
-      else high = middle;
-    }
-    return this.#ids[low] === id ? low : undefined;
+    const at = bisect(0, this.#ids.length, (i) => this.#ids[i] < id);
+    return this.#ids[at] === id ? at : undefined;
   }
 
   #each(type: number, take: (chunk: Buffer) => void): void {

@@ -1,3 +1,5 @@
+import { bisect } from "./collections/bisect.ts";
+
 /** Keeps only the smallest items of all that are added, up to a fixed number. */
 export class FirstFew<T> {
   readonly #kept: T[] = [];
@@ -14,14 +16,8 @@ export class FirstFew<T> {
       if (this.compare(item, kept[kept.length - 1]) >= 0) return;
       kept.pop();
     }
-    let low = 0;
-    let high = kept.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.compare(kept[middle], item) <= 0) low = middle + 1;
-      else high = middle;
-    }
-    kept.splice(low, 0, item);
+    const at = bisect(0, kept.length, (i) => this.compare(kept[i], item) <= 0);
+    kept.splice(at, 0, item);
   }
 
   /** In sort order. Equal items are in insertion order. */

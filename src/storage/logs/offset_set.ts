@@ -1,3 +1,4 @@
+import { bisect } from "../../platform/collections/bisect.ts";
 import type { Offset } from "../record.ts";
 import type { OffsetRanges } from "./offset_ranges.ts";
 
@@ -32,12 +33,6 @@ export class OffsetSet {
   }
 
   #firstEndingAfter(offset: Offset): number {
-    let [low, high] = [0, this.#ranges.length];
-    while (low < high) {
-      const middle = low + high >> 1;
-      if (this.#ranges[middle][1] > offset) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return bisect(0, this.#ranges.length, (i) => this.#ranges[i][1] <= offset);
   }
 }

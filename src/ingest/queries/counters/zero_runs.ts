@@ -3,6 +3,7 @@
  * cannot tell: a boiler's first reading of the day may well be yesterday's total. So each run is
  * judged by what the counter has done after all its others.
  */
+import { bisect } from "../../../platform/collections/bisect.ts";
 import type { CounterGuess } from "./kinds.ts";
 import {
   climbsLikeTotal,
@@ -311,12 +312,7 @@ export function hasTimeOfDay(from: number, to: number, time: number): boolean {
 
 /** @param restarts at least one, in the order of their times */
 function nearest(restarts: readonly CounterReading[], time: number): CounterReading {
-  let low = 0;
-  let high = restarts.length - 1;
-  while (high - low > 1) {
-    const middle = (low + high) >> 1;
-    if (restarts[middle].since < time) low = middle;
-    else high = middle;
-  }
+  const low = bisect(1, restarts.length - 1, (i) => restarts[i].since < time) - 1;
+  const high = Math.min(low + 1, restarts.length - 1);
   return restarts[time - restarts[low].since <= restarts[high].since - time ? low : high];
 }

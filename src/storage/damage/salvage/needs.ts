@@ -2,6 +2,7 @@
  * Tells the lost records of a log that somebody still needed from those that all its readers had passed.
  * The topic of a lost record is unknown, so a reader needs each one ahead of it, whatever its filter.
  */
+import { bisect } from "../../../platform/collections/bisect.ts";
 import { readRanges } from "../../sessions/acknowledged_ranges.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import { readOrigin } from "../../sessions/in_flight.ts";
@@ -128,14 +129,8 @@ function lostCounter(lost: ChannelLoss["offsets"]): (claims: readonly OffsetClai
   const before = [0];
   for (const [first, last] of lost) before.push(before.at(-1)! + last + 1 - first);
   const lostBelow = (offset: Offset) => {
-    let low = 0;
-    let high = lost.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (lost[middle][1] < offset) low = middle + 1;
-      else high = middle;
-    }
-    return before[low] + (low < lost.length ? Math.max(0, offset - lost[low][0]) : 0);
+    const at = bisect(0, lost.length, (i) => lost[i][1] < offset);
+    return before[at] + (at < lost.length ? Math.max(0, offset - lost[at][0]) : 0);
   };
   return (claims) => {
     let count = 0;

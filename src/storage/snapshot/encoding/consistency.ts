@@ -1,3 +1,4 @@
+import { bisect } from "../../../platform/collections/bisect.ts";
 import { sessionReader } from "../../contract.ts";
 import type { InFlight, Position, SessionImage } from "../../contract.ts";
 import type { ChannelSnapshot } from "../../memory/state.ts";
@@ -109,14 +110,8 @@ function checkWindow(
 }
 
 function has(records: readonly StoredRecord[], offset: Offset): boolean {
-  let low = 0;
-  let high = records.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (records[middle].offset < offset) low = middle + 1;
-    else high = middle;
-  }
-  return low < records.length && records[low].offset === offset;
+  const at = bisect(0, records.length, (i) => records[i].offset < offset);
+  return records[at]?.offset === offset;
 }
 
 function onlyOnce<T>(items: readonly T[], twice: (item: T) => void): void {

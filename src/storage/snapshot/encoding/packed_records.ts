@@ -1,3 +1,4 @@
+import { bisect } from "../../../platform/collections/bisect.ts";
 import { adjustForClockStep, type Nanoseconds } from "../../../platform/time/clock.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../record.ts";
 import { ByteReader } from "./byte_reader.ts";
@@ -214,14 +215,8 @@ export class PackedRecords {
 
   #places(from: Offset, visit: (piece: RecordChunk, place: number) => boolean): void {
     const pieces = this.#pieces;
-    let low = 0;
-    let high = pieces.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (pieces[middle].firstOffset <= from) low = middle + 1;
-      else high = middle;
-    }
-    for (let i = Math.max(0, low - 1); i < pieces.length; i++) {
+    const at = bisect(0, pieces.length, (i) => pieces[i].firstOffset <= from);
+    for (let i = Math.max(0, at - 1); i < pieces.length; i++) {
       const piece = pieces[i];
       const head = i === 0 ? this.#head : 0;
       for (let place = placeOf(piece, from, head); place < piece.starts.length; place++) {
@@ -286,14 +281,7 @@ function sizeAt({ view, starts }: RecordChunk, place: number): number {
 
 /** Returns the index of the first record from `head` on whose offset is at least `offset`. */
 function placeOf(piece: RecordChunk, offset: Offset, head: number): number {
-  let low = head;
-  let high = piece.starts.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (offsetAt(piece, middle) < offset) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return bisect(head, piece.starts.length, (i) => offsetAt(piece, i) < offset);
 }
 
 /** The largest value of an offset's upper 32 bits that keeps the offset below 2^53. */

@@ -1,4 +1,5 @@
 import type { StatementSync } from "node:sqlite";
+import { bisect } from "../../../../platform/collections/bisect.ts";
 import { literalsOf } from "../../../index/levels.ts";
 import { after, orderFor, type TopicRange } from "../../../index/topic_ranges.ts";
 import { NEVER, SUMMARY_VALUES, ValueSummary } from "../../../index/value_summary.ts";
@@ -151,12 +152,6 @@ export class ValueRanges {
 
   #find(topic: string): number {
     const before = orderFor(topic);
-    let low = 0;
-    for (let high = this.#ranges.length; high - low > 1;) {
-      const middle = (low + high) >>> 1;
-      if (before(topic, this.#ranges[middle].start)) high = middle;
-      else low = middle;
-    }
-    return low;
+    return bisect(1, this.#ranges.length, (i) => !before(topic, this.#ranges[i].start)) - 1;
   }
 }
