@@ -7,7 +7,7 @@ import { readScopes } from "../auth/scopes.ts";
 import { exactTextOf, NOT_TEXT } from "../platform/text/file_text.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
-import { overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
+import { ifThere, overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
 import type { Input } from "./input.ts";
 import type { PasswdCommand } from "./passwd_arguments.ts";
 
@@ -116,13 +116,8 @@ async function ask({ input }: PasswdStreams): Promise<string | { readonly fault:
 
 /** Returns undefined if the file does not exist. */
 function readText(path: string): string | undefined {
-  let bytes: Uint8Array;
-  try {
-    bytes = readNamedFile(path);
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
+  const bytes = ifThere(() => readNamedFile(path));
+  if (bytes === undefined) return undefined;
   const text = exactTextOf(bytes, { ignoreBOM: true });
   if (text === undefined) throw new Deno.errors.InvalidData(`it ${NOT_TEXT}`);
   return text;

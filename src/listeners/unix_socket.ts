@@ -1,3 +1,4 @@
+import { ifThere, removeIfThere } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 
 /**
@@ -44,12 +45,8 @@ export class UnixSocket {
   close(): void {
     this.listener.close();
     if (this.lock === undefined) return;
-    try {
-      Deno.removeSync(this.path);
-    } catch (error) {
-      // Closing the listener may already have removed the file.
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
+    // Closing the listener may already have removed the file.
+    removeIfThere(this.path);
   }
 
   /** The lock file itself stays for the next start. */
@@ -76,13 +73,8 @@ function removeStale(path: string): void {
 
 /** @throws Error if something else is at the path */
 export function hasSocket(path: string): boolean {
-  let found: Deno.FileInfo;
-  try {
-    found = Deno.lstatSync(path);
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
-    throw error;
-  }
+  const found = ifThere(() => Deno.lstatSync(path));
+  if (found === undefined) return false;
   if (!found.isSocket) {
     throw new Error("there is something that is not a socket; it was left alone");
   }

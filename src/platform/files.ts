@@ -129,12 +129,22 @@ export function overwriteFile(path: string, bytes: Uint8Array): void {
   file.syncSync();
 }
 
-export function removeIfThere(path: string): void {
+/** Returns undefined if `use` does not find its file. */
+export function ifThere<T>(use: () => T): T | undefined {
   try {
-    Deno.removeSync(path);
+    return use();
   } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    return unlessMissing(error);
   }
+}
+
+/** Throws `error` again, unless it says that a file does not exist. */
+export function unlessMissing(error: unknown): undefined {
+  if (!(error instanceof Deno.errors.NotFound)) throw error;
+}
+
+export function removeIfThere(path: string): void {
+  ifThere(() => Deno.removeSync(path));
 }
 
 /** The same limit as in Linux. */
@@ -169,10 +179,5 @@ export function createPrivate(path: string): boolean {
 }
 
 export function inodeAt(path: string): number | null | undefined {
-  try {
-    return Deno.statSync(path).ino;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
+  return ifThere(() => Deno.statSync(path).ino);
 }

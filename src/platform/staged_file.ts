@@ -1,5 +1,5 @@
 import { dirname } from "node:path/posix";
-import { behindLinks } from "./files.ts";
+import { behindLinks, unlessMissing } from "./files.ts";
 
 /**
  * Replaces a file atomically, as `replaceFile` does, but for a running broker: the disk does not hold
@@ -43,8 +43,4 @@ export class StagedFile implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#isStaged) await Deno.remove(this.#beside).catch(unlessMissing);
   }
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (!(error instanceof Deno.errors.NotFound)) throw error;
 }

@@ -1,5 +1,5 @@
 import { reason } from "../config/walk.ts";
-import { readNamedFile, replaceFile } from "../platform/files.ts";
+import { ifThere, readNamedFile, replaceFile } from "../platform/files.ts";
 import type { Log } from "../platform/log/log.ts";
 import { fromStartFolder } from "../platform/start_folder.ts";
 
@@ -34,12 +34,6 @@ function writePid(path: string): void {
 }
 
 export function removePidFile(path: string): void {
-  let holds: string;
-  try {
-    holds = new TextDecoder().decode(readNamedFile(path));
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return;
-    throw error;
-  }
-  if (holds.trim() === String(Deno.pid)) Deno.removeSync(fromStartFolder(path));
+  const holds = ifThere(() => new TextDecoder().decode(readNamedFile(path)));
+  if (holds?.trim() === String(Deno.pid)) Deno.removeSync(fromStartFolder(path));
 }

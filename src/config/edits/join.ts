@@ -4,6 +4,7 @@
  * variables and includes have been expanded, and can set no other key.
  */
 import type { Steps } from "../../platform/async/steps.ts";
+import { ifThere } from "../../platform/files.ts";
 import { lookUp, put } from "../defaults/draft.ts";
 import type { ReadFile } from "../named_files.ts";
 import { exactTextOf } from "../../platform/text/file_text.ts";
@@ -19,12 +20,7 @@ const ONLY = "this file holds only ingest.routes, alerts.rules, values and devic
 
 /** A missing file is empty. */
 export function readEdits(file: string, readFile: ReadFile): Uint8Array {
-  try {
-    return readFile(file);
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return new Uint8Array();
-    throw error;
-  }
+  return ifThere(() => readFile(file)) ?? new Uint8Array();
 }
 
 /** Changes `root`. Returns false if the file is unusable, so that further errors would mislead. */

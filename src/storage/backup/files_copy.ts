@@ -6,6 +6,7 @@
  * write-ahead log. A copy of the log therefore repairs whatever changes in the database meanwhile.
  */
 import { dirname } from "node:path/posix";
+import { unlessMissing } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/files/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
@@ -122,8 +123,4 @@ async function append(file: Deno.FsFile, bytes: Uint8Array): Promise<void> {
     }
     throw cause;
   }
-}
-
-function unlessMissing(error: unknown): undefined {
-  if (!(error instanceof Deno.errors.NotFound)) throw error;
 }

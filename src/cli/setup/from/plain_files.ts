@@ -1,14 +1,9 @@
 /** Reads a source without following its links, since root would read whatever they point to. */
 import { dirname } from "node:path/posix";
-import { readNamedFile } from "../../../platform/files.ts";
+import { ifThere, readNamedFile } from "../../../platform/files.ts";
 
 export function entryAt(path: string): Deno.FileInfo | undefined {
-  try {
-    return Deno.lstatSync(path);
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
+  return ifThere(() => Deno.lstatSync(path));
 }
 
 export function isBelow(folder: string, path: string): boolean {

@@ -2,6 +2,7 @@
  * Reads files outside SQLite, which does not tell why a read has failed. Closing a database's file
  * drops this process's locks on it, so only its log may be read here while a connection is open.
  */
+import { ifThere } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { StorageFailure } from "../../contract.ts";
 import { SQLITE_IOERR_READ } from "../../sqlite/errors/result_codes.ts";
@@ -96,12 +97,8 @@ export class BlockFile {
 
 /** Returns undefined for a file that is missing, empty or no regular file. */
 export function openIfFilled(path: string): BlockFile | undefined {
-  try {
-    const { isFile, size } = Deno.statSync(path);
-    return isFile && size > 0 ? new BlockFile(path) : undefined;
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
+  const found = ifThere(() => Deno.statSync(path));
+  return found?.isFile && found.size > 0 ? ifThere(() => new BlockFile(path)) : undefined;
 }
 
 /** Reads a file in order, up to the byte `end`, and yields each block that fails. It never pauses. */

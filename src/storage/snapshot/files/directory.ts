@@ -1,3 +1,4 @@
+import { ifThere } from "../../../platform/files.ts";
 import { DiskShare } from "./disk_share.ts";
 
 /**
@@ -46,21 +47,15 @@ export class FileDirectory implements SnapshotDirectory {
   }
 
   async read(file: string): Promise<Uint8Array | undefined> {
-    let opened: Deno.FsFile;
-    try {
-      opened = Deno.openSync(this.#at(file));
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return undefined;
-      throw error;
-    }
+    using opened = ifThere(() => Deno.openSync(this.#at(file)));
+    if (opened === undefined) return undefined;
     // Read into one buffer of the file's size. This is twice as fast as a growing buffer and wastes
     // no memory.
-    using closing = opened;
-    const bytes = new Uint8Array(closing.statSync().size);
+    const bytes = new Uint8Array(opened.statSync().size);
     let length = 0;
     while (length < bytes.byteLength) {
       const piece = bytes.subarray(length, length + READ_BYTES);
-      const read = piece.length < SMALL_BYTES ? closing.readSync(piece) : await closing.read(piece);
+      const read = piece.length < SMALL_BYTES ? opened.readSync(piece) : await opened.read(piece);
       if (read === null) break;
       length += read;
     }

@@ -1,5 +1,5 @@
 import type { DatabaseSync, DatabaseSyncOptions, StatementSync } from "node:sqlite";
-import { behindLinks, inodeAt } from "../../../../platform/files.ts";
+import { behindLinks, ifThere, inodeAt } from "../../../../platform/files.ts";
 import { errorText } from "../../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../../platform/temporary_folder.ts";
 import { blockThread } from "../../../../platform/threads.ts";
@@ -253,12 +253,7 @@ export function openInPlace(filePath: string, isInUse = false): DatabaseSync {
 
 /** Returns the size of a file in bytes, or 0 if it does not exist. */
 export function sizeOf(path: string): number {
-  try {
-    return Deno.statSync(path).size;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return 0;
-    throw error;
-  }
+  return ifThere(() => Deno.statSync(path).size) ?? 0;
 }
 
 export function openForCheckpoints(filePath: string, files?: readonly OpenedFile[]): DatabaseSync {
