@@ -1,5 +1,6 @@
 /** Names the formats that people have instead of CSV, and says how to get CSV from them. */
 import type { Buffer } from "node:buffer";
+import { jsonValue } from "../platform/text/decoding.ts";
 
 const SAVE_AS = "open it in a spreadsheet program, save the sheet as CSV, and import that";
 
@@ -43,9 +44,5 @@ export function otherFormatFault(start: Buffer, sample: readonly string[]): stri
 }
 
 function isWholeJson(line: string): boolean {
-  try {
-    return typeof JSON.parse(line) === "object";
-  } catch {
-    return false;
-  }
+  return typeof jsonValue(line) === "object";
 }

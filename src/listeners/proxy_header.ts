@@ -1,4 +1,5 @@
 /** Parses version 2 of the PROXY protocol. This module does no I/O. */
+import { utf8Text } from "../platform/text/decoding.ts";
 
 /** Proxies normally send a few hundred bytes. */
 export const LONGEST_PROXY_HEADER_BYTES = 16 * 1024;
@@ -179,12 +180,7 @@ function readCommonName(
 
 /** Does not normalize. Returns undefined if the bytes are empty or not UTF-8. */
 function utf8(bytes: Uint8Array): string | undefined {
-  if (bytes.length === 0) return undefined;
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return undefined;
-  }
+  return bytes.length === 0 ? undefined : utf8Text(bytes);
 }
 
 function sourceAddress(bytes: Uint8Array, family: number): string | undefined {

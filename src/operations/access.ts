@@ -14,6 +14,7 @@ import {
 } from "../auth/scopes.ts";
 import { ENVIRONMENT_LOGIN } from "../config/table/key.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
+import { utf8Text } from "../platform/text/decoding.ts";
 import { carriesToken, LINK_USER } from "./start_link.ts";
 
 /** The facts about a client that come from its connection, not from its request. */
@@ -243,7 +244,7 @@ function readBasic(
   const bytes = Buffer.from(text, "base64");
   const colon = bytes.indexOf(0x3a);
   if (colon < 0) return undefined;
-  const user = decode(bytes.subarray(0, colon));
+  const user = utf8Text(bytes.subarray(0, colon));
   return user === undefined ? undefined : { user, password: bytes.subarray(colon + 1) };
 }
 
@@ -251,13 +252,5 @@ const NOT_TEXT: unique symbol = Symbol("not text");
 
 /** `field` holds the raw bytes, one in each character. */
 function fieldText(field: string | undefined): string | undefined | typeof NOT_TEXT {
-  return field === undefined ? undefined : decode(Buffer.from(field, "latin1")) ?? NOT_TEXT;
-}
-
-function decode(bytes: Uint8Array): string | undefined {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return undefined;
-  }
+  return field === undefined ? undefined : utf8Text(Buffer.from(field, "latin1")) ?? NOT_TEXT;
 }

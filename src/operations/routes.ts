@@ -5,6 +5,7 @@ import { packetTrace } from "../broker/diagnostics/trace.ts";
 import type { EditsStore } from "../config/edits/change.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
+import { percentDecoded } from "../platform/text/decoding.ts";
 import { seesBridgeTopics } from "./access.ts";
 import { Actions } from "./actions.ts";
 import type { AlertRoutes } from "./alerts/routes.ts";
@@ -188,7 +189,8 @@ export function routesOf(
     ),
     listing("position-lost", () => positionLost(counters.positionLosses)),
     listing("queues/{name}", (call) => {
-      const name = named(call.names.name);
+      // An invalid encoding gives the empty string, which matches no name.
+      const name = percentDecoded(call.names.name) ?? "";
       if (call.request.query.has("list")) return queueList(dashboard, actions, name, call);
       const channel = broker.routes.channel(name);
       if (channel?.kind !== "queue") return textResponse(404, "there is no such queue\n");
@@ -208,13 +210,4 @@ export function routesOf(
 
 function listing(name: string, answer: HttpRoute["answer"]): [path: string, route: HttpRoute] {
   return [`/v1/operations/${name}`, { methods: ["GET"], answer }];
-}
-
-/** An invalid encoding gives the empty string, which matches no name. */
-function named(level: string): string {
-  try {
-    return decodeURIComponent(level);
-  } catch {
-    return "";
-  }
 }

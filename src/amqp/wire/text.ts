@@ -1,6 +1,5 @@
 import { Buffer } from "node:buffer";
-
-const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+import { utf8Text } from "../../platform/text/decoding.ts";
 
 /** Node's internal Buffer methods work on any Uint8Array and are much faster than a TextDecoder. */
 const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
@@ -29,12 +28,8 @@ export function wholeText(bytes: Uint8Array): string | undefined {
 function decodeOtherText(bytes: Uint8Array, start: number, end: number): string | undefined {
   const text = utf8Slice.call(bytes, start, end);
   if (!text.includes("\ufffd")) return text;
-  try {
-    // The client may really have sent U+FFFD. Only the strict decoder can tell.
-    return utf8Decoder.decode(bytes.subarray(start, end));
-  } catch {
-    return undefined; // A strict decoder throws only for invalid UTF-8.
-  }
+  // The client may really have sent U+FFFD. Only the strict decoder can tell.
+  return utf8Text(bytes.subarray(start, end));
 }
 
 /** Returns one character for each byte, for comparisons and map keys and not for display. */

@@ -1,6 +1,8 @@
 import type { LoginBackEndConfiguration } from "../../config/resolve/login_back_end.ts";
 import type { PairValue } from "../../config/values/pairs.ts";
 import type { HttpAnswer } from "../../platform/http/client.ts";
+import { isObject } from "../../platform/json_object.ts";
+import { jsonValue } from "../../platform/text/decoding.ts";
 import type { BackEndRequest } from "./endpoint.ts";
 
 export const FORM_TYPE = "application/x-www-form-urlencoded";
@@ -53,11 +55,8 @@ export function bodyText({ body }: HttpAnswer): string {
 
 /** @throws Error, which does not quote the body, if that is not a JSON object */
 export function jsonObject(answer: HttpAnswer): Record<string, unknown> {
-  try {
-    const value = JSON.parse(bodyText(answer));
-    if (typeof value === "object" && value !== null && !Array.isArray(value)) return value;
-  } catch {
-    // The parser's message quotes the body, in which a back end may repeat the password.
-  }
+  const value = jsonValue(bodyText(answer));
+  if (isObject(value)) return value;
+  // The parser's message would quote the body, in which a back end may repeat the password.
   throw new Error("its body is not a JSON object; check dialect and response");
 }

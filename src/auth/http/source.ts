@@ -1,4 +1,5 @@
 import { createHmac, randomBytes } from "node:crypto";
+import { utf8Text } from "../../platform/text/decoding.ts";
 import type { SourceContext } from "../source.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { LoginBackEndConfiguration } from "../../config/resolve/login_back_end.ts";
@@ -28,8 +29,6 @@ const NO_SUPERUSER: Lapse = {
   why: "the login back end says that the user is no longer a superuser",
   userRemains: true,
 };
-
-const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export class BackEndSource implements LoginSource {
   readonly #context: SourceContext;
@@ -87,10 +86,8 @@ export class BackEndSource implements LoginSource {
 
   async check(attempt: LoginAttempt): Promise<SourceAnswer> {
     const backEnd = this.#backEnd;
-    let password: string;
-    try {
-      password = UTF8.decode(attempt.password);
-    } catch {
+    const password = utf8Text(attempt.password);
+    if (password === undefined) {
       return { answer: "refuse", cause: "the back end takes only passwords in UTF-8" };
     }
     // A waiting login counts as a connection, so half of the places stay free for other clients.

@@ -5,6 +5,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { publishedHeaders } from "../../broker/session/delivery.ts";
+import { jsonValue } from "../../platform/text/decoding.ts";
 import { isPlainText } from "../../platform/text/plain_text.ts";
 import type { Message } from "../../storage/record.ts";
 import { firstReceivedMs } from "../../broker/first_receipt.ts";
@@ -80,14 +81,6 @@ function contentTypeOf({ properties: { contentType = "" }, payload }: Message): 
   if (MEDIA_TYPE.test(contentType)) return contentType;
   const text = textOf(payload);
   if (text === undefined) return "application/octet-stream";
-  return /^\s*[[{]/.test(text) && isJson(text) ? "application/json" : "text/plain; charset=utf-8";
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  const isJson = /^\s*[[{]/.test(text) && jsonValue(text) !== undefined;
+  return isJson ? "application/json" : "text/plain; charset=utf-8";
 }

@@ -1,4 +1,5 @@
 import type { ChannelConfiguration } from "../../config/configuration.ts";
+import { utf8Text } from "../../platform/text/decoding.ts";
 import type { Context } from "../context.ts";
 import { get } from "./get.ts";
 import {
@@ -8,7 +9,6 @@ import {
   correlationData,
   EMPTY,
   notAllowed,
-  payloadText,
   refusal,
   responseTopic,
   utf8,
@@ -110,7 +110,7 @@ function disconnect(
     return { code: Reason.NotAuthorized, reason: "no grant to disconnect other clients" };
   }
   if (publish.payload.byteLength === 0) return refusal("the payload must be a client id");
-  const clientId = payloadText(publish.payload);
+  const clientId = utf8Text(publish.payload);
   if (clientId === session.clientId) return refusal("a client cannot hang itself up");
   const hungUp = clientId !== undefined && deps.hangUp(clientId);
   if (hungUp) {

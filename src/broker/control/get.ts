@@ -1,4 +1,5 @@
 import { errorText } from "../../platform/log/log.ts";
+import { utf8Text } from "../../platform/text/decoding.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { LatestChannel } from "../channels/latest/channel.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
@@ -9,7 +10,6 @@ import {
   correlationData,
   EMPTY,
   notAllowed,
-  payloadText,
   refusal,
   responseTopic,
   utf8,
@@ -25,7 +25,7 @@ export async function get(
   if (request.publish.qos === 0) return undefined;
   const { payload } = request.publish;
   if (payload.byteLength === 0) return refusal("the payload must be the topic to read");
-  const key = payloadText(payload);
+  const key = utf8Text(payload);
   if (key === undefined) return notAKey("the payload is not UTF-8, so it is no topic");
   const channel = latestChannel(deps, key);
   if ("code" in channel) return channel;

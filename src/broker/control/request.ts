@@ -44,19 +44,9 @@ export interface ControlDependencies {
 export const EMPTY = new Uint8Array(0);
 
 const ENCODER = new TextEncoder();
-const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export function utf8(text: string): Uint8Array {
   return ENCODER.encode(text);
-}
-
-/** Returns undefined if the payload is not valid UTF-8. */
-export function payloadText(payload: Uint8Array): string | undefined {
-  try {
-    return UTF8.decode(payload);
-  } catch {
-    return undefined;
-  }
 }
 
 export function responseTopic({ link, publish }: ControlRequest): string | Refusal {

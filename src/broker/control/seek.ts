@@ -1,3 +1,4 @@
+import { utf8Text } from "../../platform/text/decoding.ts";
 import { firstSince, type SearchableLog } from "../channels/future_records.ts";
 import {
   adjustForClockStep,
@@ -17,7 +18,6 @@ import {
   type ControlRequest,
   correlationData,
   notAllowed,
-  payloadText,
   refusal,
   reply,
   utf8,
@@ -96,7 +96,7 @@ async function move(
       reason: "no group of that name that this client may join reads the channel",
     };
   }
-  const forgets = groups !== undefined && payloadText(payload) === "forget";
+  const forgets = groups !== undefined && utf8Text(payload) === "forget";
   if (!forgets && parseSeekTarget(payload, clock.wall()) === undefined) {
     return {
       word: "malformed",

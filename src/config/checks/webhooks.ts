@@ -1,3 +1,4 @@
+import { percentDecoded } from "../../platform/text/decoding.ts";
 import { isPresence, matches } from "../../topics/filter.ts";
 import { clash, isLoopback, parseAddress } from "../values/address.ts";
 import type { Findings } from "../yaml/finding.ts";
@@ -114,10 +115,6 @@ function topicOnThisBroker(url: string, broker: Block | undefined): string | und
       hosts.some((host) => clash(own, { ...peer, host }));
   });
   if (!isOwn) return undefined;
-  try {
-    return decodeURIComponent(pathname.slice(PUBLISH_PATH.length));
-  } catch {
-    // The listener refuses such a path, so nothing is published.
-    return undefined;
-  }
+  // The listener refuses a path that cannot be decoded, so nothing is published.
+  return percentDecoded(pathname.slice(PUBLISH_PATH.length));
 }

@@ -1,7 +1,5 @@
 import { Buffer } from "node:buffer";
-
-/** It keeps a byte order mark, as MQTT-1.5.4-3 requires. */
-const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+import { utf8Text } from "../../platform/text/decoding.ts";
 
 /**
  * Buffer methods that Node and Deno both have but the type declarations omit. They work on any
@@ -36,15 +34,7 @@ function decodeOtherText(bytes: Uint8Array, start: number, end: number): string 
   const text = utf8Slice.call(bytes, start, end);
   if (text.includes("\0")) return undefined;
   // The client may really have sent U+FFFD. Only the strict decoder can tell.
-  return text.includes("\ufffd") ? decodeOrRefuse(bytes.subarray(start, end)) : text;
-}
-
-function decodeOrRefuse(bytes: Uint8Array): string | undefined {
-  try {
-    return utf8Decoder.decode(bytes);
-  } catch {
-    return undefined; // A strict decoder throws only for invalid UTF-8.
-  }
+  return text.includes("\ufffd") ? utf8Text(bytes.subarray(start, end)) : text;
 }
 
 export function hasWildcard(topic: string): boolean {

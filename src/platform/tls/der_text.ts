@@ -1,3 +1,4 @@
+import { utf8Text } from "../text/decoding.ts";
 import { type DerValue, NotDer } from "./der.ts";
 
 const UTF8_STRING = 0x0c;
@@ -30,11 +31,9 @@ export function textOf(bytes: Uint8Array, value: DerValue | undefined): string {
 }
 
 function utf8(bytes: Uint8Array): string {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    throw new NotDer();
-  }
+  const text = utf8Text(bytes);
+  if (text === undefined) throw new NotDer();
+  return text;
 }
 
 export function latin1(bytes: Uint8Array): string {

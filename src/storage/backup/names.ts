@@ -1,4 +1,5 @@
 /** Builds and parses the file names of scheduled backups. */
+import { percentDecoded } from "../../platform/text/decoding.ts";
 
 export const BACKUP_WORKER = "saguin-backup";
 export const SALVAGE_WORKER = "saguin-salvage";
@@ -44,9 +45,5 @@ export function backupsAmong(
 /** Returns undefined if `name` is not that of a scheduled backup. */
 export function providerOfBackup(name: string): string | undefined {
   const owner = name.endsWith(".db") ? NAME.exec(name.slice(0, -3))?.[1] : undefined;
-  try {
-    return owner && decodeURIComponent(owner);
-  } catch (error) {
-    if (!(error instanceof URIError)) throw error;
-  }
+  return owner && percentDecoded(owner);
 }

@@ -1,5 +1,6 @@
 /** The notes of a bridge, and those of a broker that receives from one. */
 import { createHash } from "node:crypto";
+import { percentDecoded } from "../../platform/text/decoding.ts";
 import { BRIDGE_NOTES } from "./rows.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { templateFault } from "../../topics/template.ts";
@@ -22,11 +23,7 @@ import {
  * Returns a level of a note's topic as it was before it was encoded, or undefined if it is garbled.
  */
 export function decodedLevel(topic: string, level: number): string | undefined {
-  try {
-    return decodeURIComponent(topic.split("/")[level]);
-  } catch {
-    return undefined;
-  }
+  return percentDecoded(topic.split("/")[level]);
 }
 
 const filter = where(text, (written) => filterFault(written) === undefined);

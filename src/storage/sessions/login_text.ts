@@ -1,13 +1,9 @@
+import { jsonValue } from "../../platform/text/decoding.ts";
 import type { Login } from "../contract.ts";
 
 /** Returns undefined if the text is invalid. */
 export function parseLogin(text: string): Login | undefined {
-  let login: Login | null;
-  try {
-    login = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  const login = jsonValue(text) as Login | null | undefined;
   const { user, listener, keepAlive, certificate, runs = [], packetIds } = login ?? {};
   const whole = typeof user === "string" && typeof listener === "string" &&
     typeof keepAlive === "number" && (certificate === undefined ||

@@ -1,3 +1,4 @@
+import { jsonValue } from "../../platform/text/decoding.ts";
 import { repairedJson, withLatin1 } from "./repair.ts";
 import { Spellings } from "./spellings.ts";
 
@@ -102,11 +103,7 @@ export function textDocument(text: string): string {
 /** Returns undefined if the text is invalid or nested too deeply. */
 export function parsedJson(text: string): unknown {
   if (!isShallow(text)) return undefined;
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return jsonValue(text);
 }
 
 /** Counts the brackets outside strings, so it can run before the text is parsed. */

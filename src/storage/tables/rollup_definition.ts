@@ -4,6 +4,7 @@
  */
 import { type IngestTable, type Rollup, timeColumnOf, typesOf } from "../../config/ingest/table.ts";
 import { writeDuration } from "../../config/values/units.ts";
+import { jsonValue } from "../../platform/text/decoding.ts";
 import type { RollupChange, RollupState } from "../contract/ingest.ts";
 import { heldColumn, heldValues } from "./held.ts";
 
@@ -38,12 +39,8 @@ function textOf({ unfilled, removed, ...rest }: RollupDefinition): string {
 
 /** Returns undefined if the text is damaged. */
 export function readDefinition(text: string): RollupDefinition | undefined {
-  try {
-    const definition = JSON.parse(text);
-    return [definition.by, definition.values].every(Array.isArray) ? definition : undefined;
-  } catch {
-    return undefined;
-  }
+  const definition = jsonValue(text) as RollupDefinition | null | undefined;
+  return [definition?.by, definition?.values].every(Array.isArray) ? definition! : undefined;
 }
 
 /** Returns the values for which the rollup's table has columns. */

@@ -1,5 +1,6 @@
 /** What an announcement says of a device, in whichever convention. Any client may have sent it. */
 import { isObject } from "../../../platform/json_object.ts";
+import { jsonValue } from "../../../platform/text/decoding.ts";
 import { inOneLine } from "../../../platform/text/visible.ts";
 import type { FieldPath, ValueDescription } from "../../../topics/descriptions.ts";
 import type { PayloadValue } from "../../topics/values.ts";
@@ -87,12 +88,8 @@ const DECODER = new TextDecoder();
 /** Returns undefined for a payload that is too long or no JSON object. */
 export function objectIn(payload: Uint8Array): AnnouncedKeys | undefined {
   if (payload.length === 0 || payload.length > LONGEST_ANNOUNCEMENT) return undefined;
-  try {
-    const parsed = JSON.parse(DECODER.decode(payload));
-    return isObject(parsed) ? parsed : undefined;
-  } catch {
-    return undefined;
-  }
+  const parsed = jsonValue(DECODER.decode(payload));
+  return isObject(parsed) ? parsed : undefined;
 }
 
 export const itemsOf = (list: unknown): unknown[] =>

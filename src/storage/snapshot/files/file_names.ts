@@ -1,3 +1,4 @@
+import { percentDecoded } from "../../../platform/text/decoding.ts";
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
 import { BROADCAST_LOG, type StoreSpec } from "../../contract.ts";
 
@@ -31,12 +32,8 @@ export function channelFile(channel: string): string {
 
 /** Returns undefined if `channelFile` gives no channel this file. */
 export function channelOfFile(file: string): string | undefined {
-  try {
-    const channel = decodeURIComponent(file.slice(0, -CHANNEL_SUFFIX.length));
-    return channelFile(channel) === file ? channel : undefined;
-  } catch {
-    return undefined;
-  }
+  const channel = percentDecoded(file.slice(0, -CHANNEL_SUFFIX.length));
+  return channel !== undefined && channelFile(channel) === file ? channel : undefined;
 }
 
 /** A channel's suffix is replaced, because appending to it could make the name too long. */
