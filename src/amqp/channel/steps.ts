@@ -31,10 +31,6 @@ export class ChannelSteps {
   /** `failed` is called if a request throws. Later requests are then not processed. */
   constructor(private readonly failed: (error: unknown) => void) {}
 
-  get length(): number {
-    return this.#waiting.length + (this.#running ? 1 : 0);
-  }
-
   get idle(): boolean {
     return this.#waiting.length === 0 && !this.#running;
   }

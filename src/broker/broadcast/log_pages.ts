@@ -29,10 +29,6 @@ export class LogPages {
     private readonly ready: () => void,
   ) {}
 
-  get reading(): boolean {
-    return this.#reading;
-  }
-
   /**
    * Returns the stored message at `offset`, or "gone" if it was deleted to free space. If the
    * message is not cached, starts a read and returns undefined. The caller tries again after the

@@ -41,10 +41,6 @@ export class PendingCleanup {
 
   constructor(private readonly context: Context) {}
 
-  get size(): number {
-    return this.#left.size;
-  }
-
   /** No record of the client id may be stored meanwhile, because the deletion would hit it. */
   has(clientId: string): boolean {
     return this.#left.has(clientId);

@@ -32,10 +32,6 @@ export class Shares {
     private readonly ackTimeoutMs?: number,
   ) {}
 
-  get isEmpty(): boolean {
-    return this.#groups.size === 0;
-  }
-
   get size(): number {
     return this.#groups.size;
   }

@@ -31,10 +31,6 @@ export class WaitingValues {
     return this.#values.size;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   get(topic: string): WaitingValue | undefined {
     return this.#values.get(topic);
   }
