@@ -90,7 +90,7 @@ export function readProxyHeader(bytes: Uint8Array): ProxyReading {
   }
   const entries = FIXED_BYTES + ADDRESS_BYTES[family];
   if (entries > size) return refused("the PROXY header ends inside its addresses");
-  const tls = readTls(bytes, entries, size);
+  const tls = readTls(bytes.subarray(entries, size));
   if (tls === MALFORMED) return refused("the PROXY header has malformed entries");
   return {
     state: "complete",
@@ -127,55 +127,36 @@ function notVersion2(bytes: Uint8Array): ProxyReading {
 
 const MALFORMED: unique symbol = Symbol("malformed");
 
-function readTls(
-  bytes: Uint8Array,
-  from: number,
-  end: number,
-): ProxyTls | undefined | typeof MALFORMED {
-  let tls: ProxyTls | undefined;
-  for (let at = from; at < end;) {
-    if (at + 3 > end) return MALFORMED;
-    const value = at + 3;
-    const next = value + uint16(bytes, at + 1);
-    if (next > end) return MALFORMED;
-    if (bytes[at] === TYPE_SSL) {
-      // A second SSL entry is refused, because it would be unclear which one to trust.
-      if (tls !== undefined || value + 5 > next) return MALFORMED;
-      const commonName = readCommonName(bytes, value + 5, next);
-      if (commonName === MALFORMED) return MALFORMED;
-      const client = bytes[value];
-      tls = {
-        used: (client & CLIENT_SSL) !== 0,
-        certificate: (client & (CLIENT_CERT_CONN | CLIENT_CERT_SESS)) !== 0,
-        verifyResult: uint16(bytes, value + 1) * 0x1_0000 + uint16(bytes, value + 3),
-        commonName,
-      };
-    }
-    at = next;
-  }
-  return tls;
+function readTls(entries: Uint8Array): ProxyTls | undefined | typeof MALFORMED {
+  const ssl = onlyEntry(entries, TYPE_SSL);
+  if (ssl === undefined || ssl === MALFORMED) return ssl;
+  if (ssl.length < 5) return MALFORMED;
+  const commonName = onlyEntry(ssl.subarray(5), SUBTYPE_SSL_CN);
+  if (commonName === MALFORMED) return MALFORMED;
+  return {
+    used: (ssl[0] & CLIENT_SSL) !== 0,
+    certificate: (ssl[0] & (CLIENT_CERT_CONN | CLIENT_CERT_SESS)) !== 0,
+    verifyResult: uint16(ssl, 1) * 0x1_0000 + uint16(ssl, 3),
+    commonName: commonName && utf8(commonName),
+  };
 }
 
-function readCommonName(
-  bytes: Uint8Array,
-  from: number,
-  end: number,
-): string | undefined | typeof MALFORMED {
-  let name: string | undefined;
-  let found = false;
-  for (let at = from; at < end;) {
-    if (at + 3 > end) return MALFORMED;
+/** Returns the value of the entry of this type. */
+function onlyEntry(entries: Uint8Array, type: number): Uint8Array | undefined | typeof MALFORMED {
+  let found: Uint8Array | undefined;
+  for (let at = 0; at < entries.length;) {
     const value = at + 3;
-    const next = value + uint16(bytes, at + 1);
-    if (next > end) return MALFORMED;
-    if (bytes[at] === SUBTYPE_SSL_CN) {
-      if (found) return MALFORMED;
-      found = true;
-      name = utf8(bytes.subarray(value, next));
+    if (value > entries.length) return MALFORMED;
+    const next = value + uint16(entries, at + 1);
+    if (next > entries.length) return MALFORMED;
+    if (entries[at] === type) {
+      // A second entry is refused, because it would be unclear which one to trust.
+      if (found !== undefined) return MALFORMED;
+      found = entries.subarray(value, next);
     }
     at = next;
   }
-  return name;
+  return found;
 }
 
 /** Does not normalize. Returns undefined if the bytes are empty or not UTF-8. */

@@ -94,7 +94,9 @@ export class Restoration {
       const times = group.members.all.map(({ session }) => session.lifetime.awaySince);
       const leftAt = times.reduce((a, b) => a > b ? a : b, 0n);
       this.#groups.add(group.filter, group.name, { group, image, leftAt });
-      for (const offset of new Set(image.returned)) addTo(this.#returned, offset, group);
+      for (const offset of new Set(image.returned)) {
+        this.#returned.getOrInsert(offset, []).push(group);
+      }
     }
     await this.#readLog();
     this.handovers = await restoreChannelRows(this.#channelRows, this.deps.routes, this.context);
@@ -160,8 +162,9 @@ export class Restoration {
     }
     shrinkOffline(session);
     for (const row of image.inFlight) {
-      if (row.channel === undefined) addTo(this.#inFlight, row.offset, { session, row });
-      else this.#channelRows.push({ ...row, channel: row.channel, session });
+      if (row.channel === undefined) {
+        this.#inFlight.getOrInsert(row.offset, []).push({ session, row });
+      } else this.#channelRows.push({ ...row, channel: row.channel, session });
     }
     this.#sessions.set(session, rangesEnd(image.cursor, image.acknowledgedRanges));
   }
@@ -393,8 +396,4 @@ function owed(session: Session, { offset, message }: StoredRecord): boolean {
     subscription.qos > 0 && subscription.logOffset <= offset &&
     !(subscription.noLocal && message.clientId === session.clientId)
   );
-}
-
-function addTo<T>(lists: Map<Offset, T[]>, offset: Offset, item: T): void {
-  lists.getOrInsert(offset, []).push(item);
 }

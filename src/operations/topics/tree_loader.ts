@@ -1,6 +1,7 @@
 /** Fills the topic tree with what was stored before the start. */
 import type { Ingest } from "../../ingest/ingest.ts";
 import { Pace } from "../../platform/async/pace.ts";
+import { untilItWorks } from "../../platform/async/retry.ts";
 import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
 import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import type { StoredRecord } from "../../storage/record.ts";
@@ -15,16 +16,6 @@ import type { SeenTopics } from "./seen.ts";
 const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
 
-/** Returns a function that does the work once. After a failure, the next call does it again. */
-function once<T>(work: () => Promise<T>): () => Promise<T> {
-  let done: Promise<T> | undefined;
-  return () =>
-    done ??= work().catch((error) => {
-      done = undefined;
-      throw error;
-    });
-}
-
 /** Home Assistant's announcements can outnumber the states of a house, which need the tree's room more. */
 const isDiscovery = (topic: string) =>
   topic.endsWith("/config") && topic.includes("homeassistant/");
@@ -34,9 +25,9 @@ export class TreeLoader {
   partlyRead: readonly string[] = [];
   /** True if `messages` has left out a retained announcement. */
   hasDiscovery = false;
-  readonly #newest = once(() => this.#readNewest(false));
-  readonly #discovery = once(() => this.#readNewest(true));
-  readonly #older = once(() => this.#readOlder());
+  readonly #newest = untilItWorks(() => this.#readNewest(false));
+  readonly #discovery = untilItWorks(() => this.#readNewest(true));
+  readonly #older = untilItWorks(() => this.#readOlder());
 
   constructor(
     private readonly broker: OperationsCore,

@@ -35,7 +35,7 @@ export function logAndWait(msg: string, fields: LogFields, context: RetryContext
 /** Returns a function whose calls share one run of `work`. After a failure, the next call tries again. */
 export function untilItWorks<T>(
   work: () => Promise<T>,
-  failed: (error: unknown) => T | Promise<T>,
+  failed: (error: unknown) => T | Promise<T> = (error) => Promise.reject(error),
 ): () => Promise<T> {
   let run: Promise<T> | undefined;
   return () =>
