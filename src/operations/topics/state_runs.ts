@@ -210,7 +210,8 @@ export class StateRuns<State = string> {
     // A change may come at any time between two heartbeats, so the pause after it shows nothing.
     if (this.#wasRepeat) {
       this.#ofDevice.add(pauseMs);
-      this.#ofState.getOrInsertComputed(state, () => new RepeatPauses()).add(pauseMs);
+      if (!this.#ofState.has(state)) this.#ofState.set(state, new RepeatPauses());
+      this.#ofState.get(state)!.add(pauseMs);
       if (this.#ofState.size > MOST_STATES) {
         this.#ofState.delete(this.#ofState.keys().next().value!);
       }
