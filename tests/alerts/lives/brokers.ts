@@ -27,8 +27,6 @@ export interface RunningBroker extends AsyncDisposable {
 export interface BrokerKind {
   /** How long devices have to return after a restart. */
   readonly graceSeconds: number;
-  /** True for 0.4.0. It lacks `strict_sparkplug_order` and `by=_sender`, so only its alerts count. */
-  readonly isOld: boolean;
   start(configuration: Configuration): Promise<RunningBroker>;
   /** Waits until real clocks have moved by `ms`. */
   pause(ms: number): Promise<void>;
@@ -36,7 +34,6 @@ export interface BrokerKind {
 
 export const IN_PROCESS: BrokerKind = {
   graceSeconds: 20,
-  isOld: false,
   pause: () => Promise.resolve(),
   async start(configuration) {
     const server = await InProcessServer.start(configuration);
@@ -54,34 +51,30 @@ export const IN_PROCESS: BrokerKind = {
   },
 };
 
-/** @param command undefined for the executable under test */
-export function executables(command?: readonly string[], isOld = false): BrokerKind {
-  return {
-    graceSeconds: 3,
-    isOld,
-    pause: sleep,
-    async start({ more, ...options }) {
-      const place = temporaryPlace();
-      const operationsPort = freePort();
-      const operators = `${place.directory}/operators`;
-      const line = `operator:${cheapHash("secret")}:everything\n`;
-      Deno.writeTextFileSync(operators, line, { mode: 0o600 });
-      const broker = `operations: {actions: true, password_file: ${operators}, ` +
-        `listen: {tcp: {address: 127.0.0.1:${operationsPort}}}}\n${options.broker ?? ""}`;
-      const text = (at: Place) => configurationText(at, { ...options, broker }) + more;
-      const process = await BrokerProcess.start(text, place, command && (() => command));
-      return {
-        port: process.port,
-        operationsPort,
-        now: Date.now,
-        advance() {},
-        async restart() {
-          await process.stop();
-          await process.startAgain();
-        },
-        reload: () => process.reload(),
-        [Symbol.asyncDispose]: () => process[Symbol.asyncDispose](),
-      };
-    },
-  };
-}
+export const EXECUTABLES: BrokerKind = {
+  graceSeconds: 3,
+  pause: sleep,
+  async start({ more, ...options }) {
+    const place = temporaryPlace();
+    const operationsPort = freePort();
+    const operators = `${place.directory}/operators`;
+    const line = `operator:${cheapHash("secret")}:everything\n`;
+    Deno.writeTextFileSync(operators, line, { mode: 0o600 });
+    const broker = `operations: {actions: true, password_file: ${operators}, ` +
+      `listen: {tcp: {address: 127.0.0.1:${operationsPort}}}}\n${options.broker ?? ""}`;
+    const text = (at: Place) => configurationText(at, { ...options, broker }) + more;
+    const process = await BrokerProcess.start(text, place);
+    return {
+      port: process.port,
+      operationsPort,
+      now: Date.now,
+      advance() {},
+      async restart() {
+        await process.stop();
+        await process.startAgain();
+      },
+      reload: () => process.reload(),
+      [Symbol.asyncDispose]: () => process[Symbol.asyncDispose](),
+    };
+  },
+};

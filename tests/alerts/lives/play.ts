@@ -147,7 +147,7 @@ class Player implements Disposable {
     const { site, trouble } = this.scene;
     // Queries take most of the time, so they are asked only where the round's trouble has struck.
     const isAtCentre = hasOutage(trouble) || trouble === "restart of the centre";
-    const withTables = !site.kind.isOld && isAtCentre === (place === "centre");
+    const withTables = isAtCentre === (place === "centre");
     const { dead, hot } = await shownAt(site, place, withTables);
     for (const truth of this.#devices.flatMap(truthsOf)) {
       const { device, of, claim, holds, key } = truth;

@@ -63,7 +63,7 @@ const TABLES = {
   alerts: JSON.stringify({ rules: RULES }),
 };
 
-function bridges(port: number, hasStrictOrder: boolean): object {
+function bridges(port: number): object {
   const out = (root: string, keep?: string) => ({
     direction: "out",
     filter: `${root}/#`,
@@ -78,7 +78,7 @@ function bridges(port: number, hasStrictOrder: boolean): object {
       ...link,
       client_id: "strict",
       topics: [out("spBv1.0/strict", "16MiB")],
-      ...hasStrictOrder && { strict_sparkplug_order: true },
+      strict_sparkplug_order: true,
     },
   };
 }
@@ -122,7 +122,7 @@ export class GatewayAndCentre implements AsyncDisposable {
         providerKeys: "max_bytes: 8MiB",
         broker: `session: {will_grace: ${kind.graceSeconds}s}`,
         channels: "bulk: {type: append, filter: bulk/#}",
-        more: `bridges: ${JSON.stringify(bridges(this.#uplink.port, !kind.isOld))}\n`,
+        more: `bridges: ${JSON.stringify(bridges(this.#uplink.port))}\n`,
       }),
     );
     this.#brokers = { gateway, centre };
