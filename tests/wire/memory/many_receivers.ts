@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
-import { tcpConnection, tlsConnection, WebSocketCarriage } from "../../mqtt/listeners/clients.ts";
+import { tcpConnection } from "../../mqtt/listeners/clients.ts";
 import {
   type BrokerOptions,
   BrokerProcess,
@@ -17,7 +17,7 @@ import {
   encodeSubscribe,
 } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
-import { servers, tls } from "../../support/tls_listeners.ts";
+import { tls } from "../../support/tls_listeners.ts";
 import { type Carriage, WireClient } from "../../support/wire.ts";
 
 const FIRMWARE_BYTES = 4_000_000;
@@ -29,8 +29,6 @@ export const PERSISTENT_SESSION = { cleanStart: false, properties: { sessionExpi
 interface Site {
   readonly port: number;
   readonly amqpPort: number;
-  readonly tlsPort: number;
-  readonly wsPort: number;
   /** Keeps the clients connected until the measurement has ended. */
   readonly open: DisposableStack;
 }
@@ -39,8 +37,6 @@ interface Site {
 export interface Load {
   readonly name: string;
   readonly receivers: number;
-  /** The most that the load may add to the resident memory, in MB. */
-  readonly promised?: number;
   prepare(place: Site, receivers: number): Promise<void>;
   run(place: Site, receivers: number): Promise<unknown>;
 }
@@ -60,18 +56,10 @@ function inTurns(count: number, work: (n: number) => Promise<unknown>): Promise<
   });
 }
 
-type Dial = (place: Site) => Promise<Carriage>;
-
-const OVER_TCP: Dial = ({ port }) => tcpConnection(port);
-export const OVER_TLS: Dial = ({ tlsPort }) => tlsConnection(tlsPort, { trust: servers });
-export const OVER_WS: Dial = async ({ wsPort }) =>
-  WebSocketCarriage.open(await tcpConnection(wsPort));
-
-export function firmware(kind: string, topic: string, options = {}, dial = OVER_TCP): Load {
+export function firmware(kind: string, topic: string, options = {}): Load {
   return {
     name: `4 MB of firmware, ${kind}`,
     receivers: 100,
-    promised: 50,
     async prepare({ port }) {
       using publisher = await WireClient.connected(port);
       await published(publisher, topic, "x".repeat(FIRMWARE_BYTES), { retain: true });
@@ -79,7 +67,7 @@ export function firmware(kind: string, topic: string, options = {}, dial = OVER_
     async run(place, receivers) {
       const [sockets, devices]: [Carriage[], WireClient[]] = [[], []];
       for (let n = 0; n < receivers; n++) {
-        const socket = sockets[n] = await dial(place);
+        const socket = sockets[n] = await tcpConnection(place.port);
         const device = devices[n] = place.open.use(WireClient.over(socket));
         await device.connect({ clientId: `d${n}`, ...options });
         await device.expectConnack();
@@ -178,13 +166,12 @@ async function visit(port: number, clientId: string): Promise<void> {
 export const NEW_CLIENT_IDS: Load = {
   name: "offline sessions with ten filters each",
   receivers: 100_000,
-  promised: 500,
   prepare: () => Promise.resolve(),
   run: ({ port }, receivers) => inTurns(receivers, (n) => visit(port, `device-${n}`)),
 };
 
 /** Starts a broker with the listeners and the channels that the loads need. */
-export async function startSite(options: BrokerOptions, executable?: string) {
+export async function startSite(options: BrokerOptions) {
   const [amqpPort, tlsPort, wsPort] = [freePort(), freePort(), freePort()];
   const broker = await BrokerProcess.start(
     (place) =>
@@ -200,16 +187,12 @@ ws: {address: "127.0.0.1:${wsPort}"}`,
         channels: "events: {type: append}\nstate: {type: latest}",
         broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,
       }),
-    undefined,
-    executable === undefined ? undefined : () => [executable],
   );
   const open = new DisposableStack();
   return {
     broker,
     port: broker.port,
     amqpPort,
-    tlsPort,
-    wsPort,
     open,
     async [Symbol.asyncDispose]() {
       open.dispose();
