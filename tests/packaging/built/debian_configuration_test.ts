@@ -76,11 +76,11 @@ async function purge(debian: Debian): Promise<void> {
   assert.equal(existsSync(debian.path("/etc/saguin")), false);
 }
 
-Deno.test("a new installation has the defaults of 2027, and its file stays until a purge", async () => {
+Deno.test("a new installation has the safe defaults, and its file stays until a purge", async () => {
   await using debian = await Debian.unpack();
   await install(debian);
   await expectTemplate(debian);
-  assert.match(debian.read(FILE), /^defaults: 2027\b/m);
+  assert.doesNotMatch(debian.read(FILE), /^defaults:/m);
   assert.match(
     await debian.run("saguin", "--check-config", FILE, "--output"),
     /store_after: "?50ms/,
