@@ -1,5 +1,6 @@
 /** Subscribing and durable reading, rule by rule, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   left,
@@ -13,17 +14,6 @@ import {
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import { WireClient } from "../../support/wire.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const LEVELS = [5, 4] as const;
 
 async function written(house: House, topic: string, ...payloads: string[]): Promise<void> {

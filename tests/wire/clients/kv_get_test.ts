@@ -1,20 +1,10 @@
 /** Point reads, over the wire. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import { nothingMore, published } from "../../support/clients.ts";
 import { rules, text } from "../../support/house.ts";
 import { refused, request } from "../../support/requests.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const GET = "$saguin/kv/get";
 
 rules(

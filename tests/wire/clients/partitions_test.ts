@@ -1,6 +1,7 @@
 /** Declared slices; 3.1.1 cannot declare. */
 import assert from "node:assert/strict";
 import { slice } from "../../../src/topics/partition.ts";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   left,
@@ -11,18 +12,6 @@ import {
 } from "../../support/clients.ts";
 import { rules } from "../../support/house.ts";
 import type { WireClient } from "../../support/wire.ts";
-
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 
 async function declared(client: WireClient, filter: string, ...values: string[]) {
   await client.subscribe({

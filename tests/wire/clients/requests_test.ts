@@ -1,22 +1,12 @@
 /** What the verbs have in common. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import { nothingMore, published, stuffed, subscribed, taken } from "../../support/clients.ts";
 import { type House, rules, text } from "../../support/house.ts";
 import { refused, request } from "../../support/requests.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const SEEK = "$saguin/consumer/log/seek";
 const VERBS: readonly [topic: string, payload: string][] = [
   ["$saguin/catalogue/log", ""],

@@ -1,21 +1,11 @@
 /** The reserved space, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import { nothingMore, published, subscribed } from "../../support/clients.ts";
 import { rules } from "../../support/house.ts";
 import { refused } from "../../support/requests.ts";
 import { WireClient } from "../../support/wire.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 rules(

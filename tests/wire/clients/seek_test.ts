@@ -1,22 +1,12 @@
 /** Moving one's own position, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, property, rules, text } from "../../support/house.ts";
 import { refused, request } from "../../support/requests.ts";
 import type { WireClient } from "../../support/wire.ts";
 import { connect } from "../delivery/passed_sessions.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const SEEK = "$saguin/consumer/log/seek";
 
 async function asked(client: WireClient, payload: string) {

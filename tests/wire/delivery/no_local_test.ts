@@ -1,5 +1,6 @@
 /** No Local. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   nothingMore,
@@ -10,17 +11,6 @@ import {
 } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const NO_LOCAL = { noLocal: true };
 
 rules(

@@ -1,19 +1,9 @@
 /** Records larger than the subscriber's Maximum Packet Size. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const BIG = "x".repeat(500);
 const SMALL = { maximumPacketSize: 200 };
 

@@ -1,5 +1,6 @@
 /** Sweeps, order, windows, and what a restart costs. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   nothingMore,
@@ -10,18 +11,6 @@ import {
   takenAll,
 } from "../../support/clients.ts";
 import { House, overBoth, property, text } from "../../support/house.ts";
-
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 
 /** Something of every kind that a broker keeps. */
 async function fill(house: House): Promise<void> {

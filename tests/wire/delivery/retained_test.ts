@@ -1,5 +1,6 @@
 /** Retained messages. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   nothingMore,
@@ -12,17 +13,6 @@ import {
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import type { WireClient } from "../../support/wire.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const RETAIN = { retain: true };
 
 /** After so long without a packet there is no more: a slow machine's turns are well below. */

@@ -1,21 +1,11 @@
 /** Seek, as a stock client sees it. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, property, rules, text } from "../../support/house.ts";
 import type { MqttProperties } from "../../support/mqtt_bytes.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 const SEEK = "$saguin/consumer/log/seek";
 const REPLY = SEEK + "/reply";
 

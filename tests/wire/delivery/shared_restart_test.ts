@@ -1,5 +1,6 @@
 /** What becomes of a group and its backlog when members, time or the broker go. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   left,
@@ -14,18 +15,6 @@ import {
 import { type House, overBoth, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
-
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 
 async function member(
   house: House,

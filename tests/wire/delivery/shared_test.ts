@@ -1,5 +1,6 @@
 /** Shared subscriptions and their groups. */
 import assert from "node:assert/strict";
+import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   nothingMore,
@@ -12,18 +13,6 @@ import {
 import { type House, property, rules, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
-
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
-`;
 
 async function member(
   house: House,
