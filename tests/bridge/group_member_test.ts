@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
-import { published, subscribed } from "../support/clients.ts";
+import { pinged, published, subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
 import { BridgeSite } from "./sites.ts";
 import { GREETING } from "./greeting.ts";
@@ -26,8 +26,7 @@ Deno.test("a group keeps a record that only its labels make too large for a brid
     retainedText(topic, payload),
   ) as [string, string][];
   await published(far, topic, payload, { properties: { userProperties } });
-  await small.pingreq();
-  await small.expectPingresp();
+  await pinged(small);
 
   await site.broker.stop();
   await site.broker.startAgain();

@@ -15,7 +15,7 @@ import {
   to,
 } from "../bridge/sites.ts";
 import { runToEnd } from "../support/broker_process.ts";
-import { left, subscribed, taken } from "../support/clients.ts";
+import { held, left, subscribed, taken } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
@@ -140,8 +140,7 @@ Deno.test("S343 a session, a worker and a QoS 2 release go past a garbled messag
   await subscribed(away, "plain/#");
   await left(away);
   const holder = await WireClient.connected(site.port, { clientId: "holder", ...RESUMED });
-  await holder.publish({ topic: "log/a", payload: "GARBLE", qos: 2, packetId: 7 });
-  await holder.expectPubrec(7);
+  await held(holder, "log/a", "GARBLE", 7);
   await left(holder);
   for (const topic of ["plain/a", "jobs/a"]) {
     await publish(

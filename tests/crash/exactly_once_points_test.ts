@@ -1,6 +1,7 @@
 /** QoS 2 publishes and queues at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { subscribed } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 import { type Received, WireClient } from "../support/wire.ts";
 import { label, resumed } from "./household.ts";
@@ -177,8 +178,7 @@ async function put(port: number, name: string): Promise<void> {
 
 async function worker(port: number): Promise<WireClient> {
   const client = await WireClient.connected(port, { clientId: "worker" });
-  await client.subscribe({ subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }] });
-  await client.expectSuback(1, [1]);
+  await subscribed(client, "$saguin/queue/jobs");
   return client;
 }
 
@@ -280,8 +280,7 @@ for (const at of ["inside", "before", "after"] as const) {
     assert.equal(records(broker, "jobs__dlq"), at === "after" ? 1 : 0);
     await broker.startAgain();
     using deadLetters = await WireClient.connected(broker.port);
-    await deadLetters.subscribe({ subscriptions: [{ filter: "jobs/__dlq/#", qos: 1 }] });
-    await deadLetters.expectSuback(1, [1]);
+    await subscribed(deadLetters, "jobs/__dlq/#");
     using second = await worker(broker.port);
     const deadLetter = await deadLetters.expectPublish("jobs/__dlq/a");
     assert.equal(label(deadLetter, "saguin-offset"), "1");

@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
+import { held, subscribed } from "../support/clients.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";
 import { type Received, WireClient } from "../support/wire.ts";
 
@@ -62,8 +63,7 @@ export async function publishAll(
 
 async function worker(port: number): Promise<WireClient> {
   const client = await WireClient.connected(port, { clientId: "worker" });
-  await client.subscribe({ subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }] });
-  await client.expectSuback(1, [1]);
+  await subscribed(client, "$saguin/queue/jobs");
   return client;
 }
 
@@ -88,8 +88,7 @@ export async function live(port: number): Promise<void> {
   {
     const { client } = await resumed(port, "reader");
     using reader = client;
-    await reader.subscribe({ subscriptions: [{ filter: "events/#", qos: 1 }] });
-    await reader.expectSuback(1, [1]);
+    await subscribed(reader, "events/#");
     const records = Array.from({ length: EVENTS }, (_, i) => `e${i + 1}`);
     await publishAll(port, records.map((payload) => ({ topic: "events/a", payload })));
     for (let i = 1; i <= EVENTS; i++) {
@@ -115,16 +114,14 @@ export async function live(port: number): Promise<void> {
   {
     const { client } = await resumed(port, "away");
     using away = client;
-    await away.subscribe({ subscriptions: [{ filter: "news/#", qos: 1 }] });
-    await away.expectSuback(1, [1]);
+    await subscribed(away, "news/#");
     await away.disconnect();
   }
   await publishAll(port, [{ topic: "news/1", payload: "owed" }]);
   {
     const { client } = await resumed(port, "twice");
     using twice = client;
-    await twice.publish({ topic: "events/held", payload: "held", qos: 2, packetId: 9 });
-    await twice.expectPubrec(9);
+    await held(twice, "events/held", "held", 9);
     await twice.disconnect();
   }
 }

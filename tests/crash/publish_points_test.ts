@@ -1,6 +1,7 @@
 /** Publishes at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
+import { subscribed } from "../support/clients.ts";
 import { encodePuback, encodePublish, join, type ServerPacket } from "../support/mqtt_bytes.ts";
 import { Silence, WireClient } from "../support/wire.ts";
 import { connect } from "../wire/delivery/passed_sessions.ts";
@@ -95,8 +96,7 @@ for (const [what, next] of [["replaced", "new"], ["deleted", ""]] as const) {
       const expected = at === "after" ? next : "old";
       await broker.startAgain();
       using viewer = await WireClient.connected(broker.port);
-      await viewer.subscribe({ subscriptions: [{ filter: "state/#", qos: 1 }] });
-      await viewer.expectSuback(1, [1]);
+      await subscribed(viewer, "state/#");
       if (expected === "") await viewer.expectSilence(100);
       else await viewer.expectPublish("state/a", expected);
       await viewer.subscribe({
@@ -124,8 +124,7 @@ for (const at of ["inside", "before", "after"] as const) {
     await using broker = await killable({ channels: CHANNELS });
     const { client } = await resumed(broker.port, "reader");
     using reader = client;
-    await reader.subscribe({ subscriptions: [{ filter: "short/#", qos: 1 }] });
-    await reader.expectSuback(1, [1]);
+    await subscribed(reader, "short/#");
     await reader.disconnect();
     using publisher = await WireClient.connected(broker.port);
     await diesAt(broker, { sql: "DELETE FROM records", at }, async () => {
@@ -155,8 +154,7 @@ for (const at of ["before", "after"] as const) {
     const clients = ["one", "two"];
     for (const clientId of clients) {
       const { client } = await resumed(broker.port, clientId);
-      await client.subscribe({ subscriptions: [{ filter: "news/#", qos: 1 }] });
-      await client.expectSuback(1, [1]);
+      await subscribed(client, "news/#");
       await client.disconnect();
     }
     using publisher = await WireClient.connected(broker.port);
@@ -197,8 +195,7 @@ for (const at of ["inside", "before", "after"] as const) {
     await using broker = await killable({ channels: CHANNELS });
     for (const [clientId, filter] of [["one", "news/#"], ["two", "news/2"]]) {
       const { client } = await resumed(broker.port, clientId);
-      await client.subscribe({ subscriptions: [{ filter, qos: 1 }] });
-      await client.expectSuback(1, [1]);
+      await subscribed(client, filter);
       await client.disconnect();
     }
     using publisher = await WireClient.connected(broker.port);

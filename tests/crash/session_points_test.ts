@@ -1,6 +1,7 @@
 /** Sessions and shared groups at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
+import { subscribed } from "../support/clients.ts";
 import { expectNoDamage } from "../support/damage_reports.ts";
 import { encodePuback, encodePublish, join } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
@@ -77,8 +78,7 @@ for (const at of ["inside", "before", "after"] as const) {
     const { client, present } = await resumed(broker.port, "one");
     using one = client;
     assert.equal(present, stored);
-    await one.subscribe({ subscriptions: [{ filter: "news/#", qos: 1 }] });
-    await one.expectSuback(1, [1]);
+    await subscribed(one, "news/#");
   });
 }
 
@@ -108,8 +108,7 @@ Deno.test("X19 killed after SUBACK: it resumes with the subscription, and is owe
   await away(broker.port, "other", "news/#");
   const { client } = await resumed(broker.port, "one");
   await publish(broker.port, "news/a", "older");
-  await client.subscribe({ subscriptions: [{ filter: "news/#", qos: 1 }] });
-  await client.expectSuback(1, [1]);
+  await subscribed(client, "news/#");
   client.close();
   await restarted(broker);
   await publish(broker.port, "news/a", "newer");
@@ -148,8 +147,7 @@ for (const at of ["inside", "before", "after"] as const) {
 Deno.test("X22 killed with messages on the wire: they come again under their identifiers, PUBREC'd ones as PUBREL", async () => {
   await using broker = await killable({ channels: CHANNELS });
   const { client } = await resumed(broker.port, "one");
-  await client.subscribe({ subscriptions: [{ filter: "news/#", qos: 2 }] });
-  await client.expectSuback(1, [2]);
+  await subscribed(client, "news/#", 2);
   await client.disconnect();
   using publisher = await WireClient.connected(broker.port);
   for (const [payload, qos] of [["a", 2], ["b", 1], ["c", 2]] as const) {
@@ -290,8 +288,7 @@ Deno.test("X26 killed after a clean DISCONNECT was closed: exact resume, and no 
     will: { topic: "wills/one", payload: "gone", qos: 1 },
   });
   await one.expectConnack();
-  await one.subscribe({ subscriptions: [{ filter: "events/#", qos: 1 }] });
-  await one.expectSuback(1, [1]);
+  await subscribed(one, "events/#");
   await publish(broker.port, "events/a", "1", "2", "3");
   const packets = [await one.expectPublish(), await one.expectPublish(), await one.expectPublish()];
   await one.send(join(...packets.slice(0, 2).map(({ packetId }) => encodePuback({ packetId }))));

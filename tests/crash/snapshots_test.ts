@@ -11,6 +11,7 @@ import {
   type Place,
   temporaryPlace,
 } from "../support/broker_process.ts";
+import { subscribed } from "../support/clients.ts";
 import { seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -162,8 +163,7 @@ Deno.test("Y15 Y3 Y4 Y5 SIGKILL while a stop writes leaves every channel whole, 
     );
     using reader = await WireClient.connected(broker.port, { clientId: "reader" });
     const name = random.pick(names);
-    await reader.subscribe({ subscriptions: [{ filter: `${name}/#`, qos: 0 }] });
-    await reader.expectSuback(1, [0]);
+    await subscribed(reader, `${name}/#`, 0);
     for (let i = 0; i < kept.get(name)!; i++) await reader.expectPublish(`${name}/t`);
     await reader.expectSilence(20);
     assert.deepEqual((await broker.stop()).code, 0);
@@ -256,8 +256,7 @@ Deno.test("Y10 a file that cannot be written is reported by the stop, which fail
   assert.match(holds, /dropped the unfinished QoS 2 publishes.*holds=1/);
   assert.deepEqual(others, []);
   using viewer = await WireClient.connected(broker.port, { clientId: "viewer" });
-  await viewer.subscribe({ subscriptions: [{ filter: "state/#", qos: 0 }] });
-  await viewer.expectSuback(1, [0]);
+  await subscribed(viewer, "state/#", 0);
   await viewer.expectPublish("state/replaced", "kept");
 });
 

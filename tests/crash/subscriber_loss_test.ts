@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
 
 Deno.test("a drop just before SIGKILL raises its alert after the start", async () => {
@@ -12,8 +13,7 @@ Deno.test("a drop just before SIGKILL raises its alert after the start", async (
     clientId: "reader",
     cleanStart: false,
   });
-  await reader.subscribe({ packetId: 1, subscriptions: [{ filter: "a", qos: 1 }] });
-  await reader.expectSuback(1, [1]);
+  await subscribed(reader, "a");
   await reader.disconnect();
   using device = await WireClient.connected(broker.port);
   for (let packetId = 1; packetId <= 9; packetId++) {
@@ -23,8 +23,7 @@ Deno.test("a drop just before SIGKILL raises its alert after the start", async (
   await broker.restart("kill");
   using phone = await WireClient.connected(broker.port);
   const filter = "$SYS/alerts/broker/subscriber_loss/process";
-  await phone.subscribe({ packetId: 1, subscriptions: [{ filter, qos: 0 }] });
-  await phone.expectSuback(1, [0]);
+  await subscribed(phone, filter, 0);
   const { payload } = await phone.expect("publish");
   assert.match(JSON.parse(new TextDecoder().decode(payload)).text, /messages? to a full queue/);
 });

@@ -1,5 +1,6 @@
 /** Publishes as rows of tables, over the wire. */
 import assert from "node:assert/strict";
+import { held, subscribed } from "../support/clients.ts";
 import { House } from "../support/house.ts";
 import { until } from "../support/wait.ts";
 import type { WireClient } from "../support/wire.ts";
@@ -94,11 +95,7 @@ Deno.test("jobs and dead letters are no rows of a route over all topics", async 
   });
   using client = await house.client();
   using worker = await house.client();
-  await worker.subscribe({
-    packetId: 1,
-    subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }],
-  });
-  await worker.expectSuback(1, [1]);
+  await subscribed(worker, "$saguin/queue/jobs");
   for (const qos of [0, 1, 2]) await publish(client, "plant/jobs/a", "job", qos);
   await house.time.pass(200);
   const { packetId, properties } = await worker.expectPublish();
@@ -260,15 +257,13 @@ Deno.test("N9, T4 a row that fails refuses the publish, and nothing else of it i
   await house.restart();
   using client = await house.client();
   using subscriber = await house.client();
-  await subscriber.subscribe({ packetId: 1, subscriptions: [{ filter: "#", qos: 1 }] });
-  await subscriber.expectSuback(1, [1]);
+  await subscribed(subscriber, "#");
   for (const topic of ["plant/readings/a", "plant/state/a", "plant/other"]) {
     await client.publish({ topic, payload: "bad", qos: 1, retain: true, packetId: 1 });
     await client.expectPuback(1, 0x83);
     await client.publish({ topic, payload: "bad", qos: 0 });
   }
-  await client.publish({ topic: "plant/readings/a", payload: "bad", qos: 2, packetId: 2 });
-  await client.expectPubrec(2);
+  await held(client, "plant/readings/a", "bad", 2);
   await client.pubrel(2);
   await client.expectClose(0x83);
   using old = await house.client({ level: 4, clientId: "old" });

@@ -163,8 +163,7 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   );
   await reader.connect({ ...anna, clientId: "reader" });
   await reader.expectConnack();
-  await reader.subscribe({ packetId: 1, subscriptions: [{ filter: "events/#", qos: 1 }] });
-  await reader.expectSuback(1, [1]);
+  await subscribed(reader, "events/#");
   await reader.expectPublish("events/hall", "before the backup");
 });
 

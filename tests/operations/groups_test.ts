@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { durable, left, nothingMore, published, subscribed, takenAll } from "../support/clients.ts";
+import { durable, durableOn, left, nothingMore, published, takenAll } from "../support/clients.ts";
 import { OperationsHouse } from "./house.ts";
 
 Deno.test("the lag of a group stands in its route, the overview and the metrics", async () => {
@@ -8,8 +8,7 @@ Deno.test("the lag of a group stands in its route, the overview and the metrics"
     channels: "log:\n  type: append",
   });
   const { house } = ops;
-  const { client } = await durable(house, "member");
-  await subscribed(client, '$share/a"b/+/mine');
+  const client = await durableOn(house, "member", '$share/a"b/+/mine');
   await left(client);
   using writer = await house.client({ clientId: "writer", keepAlive: 0 });
   for (const topic of ["log/other", "log/mine", "log/mine", "plain/mine"]) {

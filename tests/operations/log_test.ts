@@ -6,7 +6,7 @@ import {
   executable,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { durable, published, stuffed, subscribed } from "../support/clients.ts";
+import { durableOn, published, stuffed, subscribed } from "../support/clients.ts";
 import { ask } from "../support/http.ts";
 import { Metrics } from "../support/metrics.ts";
 import { freePort } from "../support/ports.ts";
@@ -51,8 +51,7 @@ Deno.test("a session at its bound is named, once a minute however much it drops"
   await using ops = await OperationsHouse.open(BOUNDS);
   const { house } = ops;
   const full = () => house.log.lines.filter(({ msg }) => /queue is full; its oldest/.test(msg));
-  const { client: away } = await durable(house, "away");
-  await subscribed(away, "a/#");
+  const away = await durableOn(house, "away", "a/#");
   away.close();
   await house.away("away");
   using writer = await house.client({ clientId: "writer" });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RecentCounts } from "../../src/operations/recent_counts.ts";
 import { ManualTime } from "../broker/rig.ts";
-import { durable, left, published, subscribed } from "../support/clients.ts";
+import { durableOn, left, published } from "../support/clients.ts";
 import { OperationsHouse } from "./house.ts";
 
 const MINUTE_MS = 60_000;
@@ -30,8 +30,7 @@ Deno.test("dropped deliveries need attention for an hour, whether or not anybody
   const pass = async (minutes: number) => {
     for (let minute = 0; minute < minutes; minute++) await house.time.leap(MINUTE_MS);
   };
-  const { client: absent } = await durable(house, "absent", { expiry: 86_400 });
-  await subscribed(absent, "a");
+  const absent = await durableOn(house, "absent", "a", { expiry: 86_400 });
   await left(absent);
   await house.away("absent");
   const overflow = async () => {

@@ -4,7 +4,7 @@ import { status, TestBackEnd } from "../auth/http/back_end.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { BridgeSite, publish } from "../bridge/sites.ts";
 import { Gateway } from "../http/gateway.ts";
-import { left, taken } from "../support/clients.ts";
+import { left, subscribed, taken } from "../support/clients.ts";
 import { acl, Guarded, SECRET } from "../support/guarded.ts";
 import { basic } from "../support/http.ts";
 import { WireClient } from "../support/wire.ts";
@@ -147,8 +147,7 @@ anonymous: [node]`,
     using clients = new DisposableStack();
     for (const [id, filter] of Object.entries(filters)) {
       const client = clients.use(await connect(id));
-      await client.subscribe({ subscriptions: [{ filter, qos: 1 }] });
-      await client.expectSuback(1, [1]);
+      await subscribed(client, filter);
       if (id === "unacknowledged") {
         await publish(site, `${birthOf("mill")}=secret`);
         await client.expectPublish(C + birthOf("mill"));

@@ -47,6 +47,36 @@ export async function subscribed(
   await client.expectSuback(1, [qos]);
 }
 
+/** Connects a client, and subscribes it to one filter. */
+export async function readerOn(
+  house: House,
+  clientId: string,
+  filter: string,
+  qos = 1,
+): Promise<WireClient> {
+  const client = await house.client({ clientId });
+  await subscribed(client, filter, qos);
+  return client;
+}
+
+/** Does what `readerOn` does, with a session that outlives the connection. */
+export async function durableOn(
+  house: House,
+  clientId: string,
+  filter: string,
+  { qos = 1, ...options }: Parameters<typeof durable>[2] & { qos?: number } = {},
+): Promise<WireClient> {
+  const { client } = await durable(house, clientId, options);
+  await subscribed(client, filter, qos);
+  return client;
+}
+
+/** Publishes at QoS 2 and takes the PUBREC, so that the broker holds the message until a PUBREL. */
+export async function held(client: WireClient, topic: string, payload: string, packetId = 1) {
+  await client.publish({ topic, payload, qos: 2, packetId });
+  await client.expectPubrec(packetId);
+}
+
 let packetId = 0;
 
 /** Publishes at QoS 1 (or 0) and takes the PUBACK. */

@@ -7,9 +7,9 @@ import {
   type Place,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { encodeDisconnect } from "../support/mqtt_bytes.ts";
+import { left, subscribed } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
-import { ConnectionEnded, type Received, WireClient } from "../support/wire.ts";
+import { type Received, WireClient } from "../support/wire.ts";
 import { openDatabase } from "../support/database.ts";
 
 type Kind = "memory" | "sqlite";
@@ -99,8 +99,7 @@ for (const kind of ["memory", "sqlite"] as const) {
 
     // Work that is resolved makes room in a queue.
     using worker = await WireClient.connected(broker.port);
-    await worker.subscribe({ subscriptions: [{ filter: "$saguin/queue/backlog", qos: 1 }] });
-    await worker.expectSuback(1, [1]);
+    await subscribed(worker, "$saguin/queue/backlog");
     await answer(worker, await worker.expectPublish("backlog/a"), "ack");
     await offerAndPuback(worker);
     assert.equal(await put(client, "backlog/a", record), 0);
@@ -118,14 +117,11 @@ for (const kind of ["memory", "sqlite"] as const) {
     using publisher = await WireClient.connected(broker.port, { clientId: "publisher" });
     const durable = { clientId: "reader", properties: { sessionExpiry: 600, receiveMaximum: 3 } };
     const reader = await WireClient.connected(broker.port, durable);
-    await reader.subscribe({ subscriptions: [{ filter: "events/#", qos: 1 }] });
-    await reader.expectSuback(1, [1]);
+    await subscribed(reader, "events/#");
     using deadLetters = await WireClient.connected(broker.port, { clientId: "letters" });
-    await deadLetters.subscribe({ subscriptions: [{ filter: "jobs/__dlq/#", qos: 1 }] });
-    await deadLetters.expectSuback(1, [1]);
+    await subscribed(deadLetters, "jobs/__dlq/#");
     using worker = await WireClient.connected(broker.port, { clientId: "worker" });
-    await worker.subscribe({ subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }] });
-    await worker.expectSuback(1, [1]);
+    await subscribed(worker, "$saguin/queue/jobs");
 
     for (const name of ["1", "2"]) assert.equal(await put(publisher, `jobs/${name}`, name), 0);
     const first = await worker.expectPublish("jobs/1", "1");
@@ -159,7 +155,7 @@ for (const kind of ["memory", "sqlite"] as const) {
       const { packetId } = await reader.expectPublish("events/a");
       await reader.puback(packetId);
     }
-    await leave(reader);
+    await left(reader);
 
     // The bound is in force again after a start, and what was relieved stays relieved.
     if (kind === "sqlite") await broker.kill();
@@ -196,17 +192,6 @@ for (const kind of ["memory", "sqlite"] as const) {
       100,
     );
   });
-}
-
-/** A clean end, whatever was on its way meanwhile. */
-async function leave(client: WireClient): Promise<void> {
-  await client.send(encodeDisconnect());
-  try {
-    for (;;) await client.next();
-  } catch (error) {
-    if (!(error instanceof ConnectionEnded)) throw error;
-  }
-  client.close();
 }
 
 async function resume(port: number, options: { clientId: string; properties: object }) {

@@ -1,4 +1,5 @@
 /** An MQTT worker that writes its results before it reads its next message. */
+import { subscribed } from "../support/clients.ts";
 import { House } from "../support/house.ts";
 import { until } from "../support/wait.ts";
 
@@ -9,8 +10,7 @@ Deno.test("A80 an MQTT worker is heard while deliveries fill its output", async 
   const session = { clientId: "worker", cleanStart: false, properties: { sessionExpiry: 600 } };
   {
     using first = await house.client(session);
-    await first.subscribe({ packetId: 1, subscriptions: [{ filter: "images", qos: 1 }] });
-    await first.expectSuback(1, [1]);
+    await subscribed(first, "images");
     await first.disconnect();
     await house.away("worker");
     using camera = await house.client();
@@ -20,8 +20,7 @@ Deno.test("A80 an MQTT worker is heard while deliveries fill its output", async 
   house.configure({ limits: "max_message_size: 1MiB\nsession_queue_bytes: 16MiB" });
   await house.restart();
   using watcher = await house.client();
-  await watcher.subscribe({ packetId: 1, subscriptions: [{ filter: "results", qos: 0 }] });
-  await watcher.expectSuback(1, [0]);
+  await subscribed(watcher, "results", 0);
   using worker = await house.client(session);
   const { link } = house.broker.sessions.get("worker")!;
   await until("a full output", () => link!.buffered > 2 * MIB);

@@ -1,7 +1,15 @@
 /** What a channel does for consumers that have everything, and what it leaves undone. */
 import assert from "node:assert/strict";
 import { sessionReader } from "../../src/storage/contract.ts";
-import { durable, left, nothingMore, published, subscribed, taken } from "../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  left,
+  nothingMore,
+  published,
+  subscribed,
+  taken,
+} from "../support/clients.ts";
 import { type House, overBoth, rules } from "../support/house.ts";
 import { until } from "../support/wait.ts";
 
@@ -54,8 +62,7 @@ rules(
     "a position moves past what its filters do not match, and is stored when its connection ends":
       async (house) => {
         using writer = await house.client({ clientId: "d11.13w" });
-        const { client } = await durable(house, "d11.13");
-        await subscribed(client, "log/d11.13");
+        const client = await durableOn(house, "d11.13", "log/d11.13");
         await published(writer, "log/d11.13", "first");
         await taken(client, "log/d11.13", "first");
         for (let i = 0; i < 10; i++) {
@@ -71,8 +78,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "d11.12w" });
-      const { client } = await durable(house, "d11.12");
-      await subscribed(client, "log/d11.12");
+      const client = await durableOn(house, "d11.12", "log/d11.12");
       const base = log(house).end;
       const ids: number[] = [];
       for (let i = 0; i < 5; i++) await published(writer, "log/d11.12", String(i));
@@ -92,8 +98,7 @@ overBoth(
   { channels: CHANNELS + "\n  retention_period: 10s" },
   async (house) => {
     using writer = await house.client({ clientId: "w" });
-    const { client } = await durable(house, "reader");
-    await subscribed(client, "log/mine");
+    const client = await durableOn(house, "reader", "log/mine");
     await published(writer, "log/mine", "1");
     await taken(client, "log/mine", "1");
     // Its acknowledgement is stored, and nothing of its own comes after.

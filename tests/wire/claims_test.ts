@@ -2,7 +2,14 @@
 import assert from "node:assert/strict";
 import { RETAINED } from "../../src/storage/contract.ts";
 import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
-import { left, nothingMore, published, subscribed, takenAll } from "../support/clients.ts";
+import {
+  left,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  takenAll,
+} from "../support/clients.ts";
 import { type House, overBoth, text } from "../support/house.ts";
 import { WireClient } from "../support/wire.ts";
 import { openDatabase } from "../support/database.ts";
@@ -29,8 +36,7 @@ async function retain(house: House, topic: string, payload: string, options = {}
 
 /** What a new subscriber is sent of what is kept: `topic=payload`, then whether it has an offset. */
 async function kept(house: House, filter: string, count: number): Promise<string[]> {
-  using client = await house.client({ clientId: "reader" });
-  await subscribed(client, filter, 1);
+  using client = await readerOn(house, "reader", filter, 1);
   const values = await takenAll(client, count);
   await nothingMore(client);
   await left(client);

@@ -1,6 +1,14 @@
 /** What clients may ask for, and what happens at each bound. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../support/clients.ts";
 import { overBoth, rules } from "../support/house.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
@@ -174,8 +182,7 @@ connect_timeout: 5s
   "UNSUBSCRIBE of what is not held is 0x11; a store that cannot forget keeps the filter": async (
     house,
   ) => {
-    const { client } = await durable(house, "forget");
-    await subscribed(client, "t");
+    const client = await durableOn(house, "forget", "t");
     house.faults.refuse("sessions.save", "failed", 1);
     await client.unsubscribe({ filters: ["t"] });
     await client.expectUnsuback(1, [0x83]);
@@ -184,8 +191,7 @@ connect_timeout: 5s
     await client.unsubscribe({ filters: ["t", "none"] });
     await client.expectUnsuback(1, [0, 0x11]);
     client.close();
-    const { client: old } = await durable(house, "forget4", { level: 4 });
-    await subscribed(old, "t");
+    const old = await durableOn(house, "forget4", "t", { level: 4 });
     house.faults.refuse("sessions.save", "failed", 1);
     await old.unsubscribe({ filters: ["t"] });
     await old.expectClose();
@@ -252,8 +258,7 @@ overBoth("max_topic_levels is about neither dead letters nor the topics of the b
 }, async (house) => {
   using writer = await house.client({ clientId: "writer" });
   await published(writer, "d/x", "work");
-  using worker = await house.client({ clientId: "worker" });
-  await subscribed(worker, "$saguin/queue/jobs");
+  using worker = await readerOn(house, "worker", "$saguin/queue/jobs");
   await house.time.pass(200);
   const { properties: { responseTopic, correlationData } } = await taken(worker);
   await published(worker, responseTopic!, "return", { properties: { correlationData } });

@@ -1,6 +1,6 @@
 /** What a client is told of what it should not have sent. */
 import assert from "node:assert/strict";
-import { nothingMore, published, subscribed, taken } from "../support/clients.ts";
+import { nothingMore, published, readerOn, subscribed, taken } from "../support/clients.ts";
 import { rules } from "../support/house.ts";
 import {
   encodeConnect,
@@ -127,8 +127,7 @@ rules("malformed input", {
   "each is told by its code where the protocol has one, and costs its own connection alone": async (
     house,
   ) => {
-    using proper = await house.client({ clientId: "proper" });
-    await subscribed(proper, "proper");
+    using proper = await readerOn(house, "proper", "proper");
     for (const [what, bytes, code] of AFTER_CONNECT) {
       using client = await house.client({ clientId: "wrong" });
       await client.send(Uint8Array.from(bytes));

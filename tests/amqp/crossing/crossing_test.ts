@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Acl } from "../../../src/auth/acl/acl.ts";
 import { readAcl } from "../../../src/auth/acl/file/read.ts";
 import { Findings } from "../../../src/config/yaml/finding.ts";
+import { held, subscribed } from "../../support/clients.ts";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { type AmqpClient, text } from "../support/client.ts";
@@ -141,8 +142,7 @@ Deno.test("readings sent while the worker is down are in its queue after a kill,
 Deno.test("an AMQP publish to amq.topic comes out as MQTT, durable subscribers and channels included", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using live = await house.house.client({ clientId: "live" });
-  await live.subscribe({ packetId: 1, subscriptions: [{ filter: "devices/+/cmd", qos: 1 }] });
-  await live.expectSuback(1, [1]);
+  await subscribed(live, "devices/+/cmd");
   using publisher = await house.client();
   await publisher.call(amqp.confirmSelect(1), "select-ok");
   await publisher.send(
@@ -175,8 +175,7 @@ Deno.test("nothing crosses twice: no echo on either side", async () => {
   await using house = await AmqpHouse.open();
   using worker = await bound(house, "all", "#");
   using client = await house.house.client();
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "#", qos: 1 }] });
-  await client.expectSuback(1, [1]);
+  await subscribed(client, "#");
   await worker.send(amqp.publish(1, "amq.topic", "from.amqp", "a", PERSISTENT));
   const first = await client.expectPublish();
   await client.puback(first.packetId!);
@@ -191,8 +190,7 @@ Deno.test("nothing crosses twice: no echo on either side", async () => {
 Deno.test("a confirm covers the MQTT copies: one transaction for queue, log and channel", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using durable = await house.house.client({ clientId: "d", properties: { sessionExpiry: 600 } });
-  await durable.subscribe({ packetId: 1, subscriptions: [{ filter: "a/#", qos: 1 }] });
-  await durable.expectSuback(1, [1]);
+  await subscribed(durable, "a/#");
   durable[Symbol.dispose]();
   await house.house.away("d");
   using worker = await bound(house, "all", "#");
@@ -222,8 +220,7 @@ Deno.test("a confirm covers the MQTT copies: one transaction for queue, log and 
 Deno.test("for mandatory an MQTT subscription and a claiming channel count as routed", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using client = await house.house.client();
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "heard/#", qos: 0 }] });
-  await client.expectSuback(1, [0]);
+  await subscribed(client, "heard/#", 0);
   using publisher = await house.client();
   const mandatory = (key: string) => amqp.publish(1, "amq.topic", key, key, { mandatory: true });
   await publisher.send(mandatory("heard.a"), mandatory("plant.state.a"), mandatory("unheard"));
@@ -255,8 +252,7 @@ Deno.test("B6 a dot in a topic and a slash in a key are what they are on the oth
   using worker = await bound(house, "all", "#");
   using narrow = await bound(house, "narrow", "plant.*");
   using client = await house.house.client();
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "#", qos: 0 }] });
-  await client.expectSuback(1, [0]);
+  await subscribed(client, "#", 0);
   await client.publish({ topic: "plant/kiln.temp", payload: "from MQTT", qos: 1, packetId: 2 });
   await client.expectPuback(2);
   assert.equal((await client.expectPublish()).topic, "plant/kiln.temp");
@@ -314,8 +310,7 @@ Deno.test("crossing: false leaves both sides alone", async () => {
   await using house = await AmqpHouse.open({ amqp: "crossing: false" });
   using worker = await bound(house, "all", "#");
   using client = await house.house.client();
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "#", qos: 0 }] });
-  await client.expectSuback(1, [0]);
+  await subscribed(client, "#", 0);
   await client.publish({ topic: "a/b", payload: "mqtt", qos: 1, packetId: 1 });
   await client.expectPuback(1);
   await client.expectPublish();
@@ -356,8 +351,7 @@ Deno.test("D8.20 a retried PUBREL leaves one copy in a queue of another provider
   using worker = await bound(house, "all", "#");
   const session = { clientId: "w", cleanStart: false, properties: { sessionExpiry: 600 } };
   using writer = await house.house.client(session);
-  await writer.publish({ topic: "t", payload: "once", qos: 2, packetId: 1 });
-  await writer.expectPubrec(1);
+  await held(writer, "t", "once", 1);
   house.house.faults.refuse("release", "disk", 1);
   await writer.pubrel(1);
   await writer.expectClose(0x97);

@@ -1,7 +1,7 @@
 /** What a publisher without confirms learns when storage does not take a message for MQTT. */
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, StorageFailure } from "../../../src/storage/contract.ts";
-import { durable, left, subscribed, taken } from "../../support/clients.ts";
+import { durableOn, left, subscribed, taken } from "../../support/clients.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpHouse, type AmqpHouseOptions } from "../support/house.ts";
 import { TX_COMMIT, TX_SELECT } from "../support/shortcuts.ts";
@@ -44,8 +44,7 @@ const SESSIONS_APART = {
 /** Makes the provider of sessions refuse their copies, as it does at `max_bytes`. */
 async function withFullSessions(options: AmqpHouseOptions): Promise<AmqpHouse> {
   const house = await AmqpHouse.open(options);
-  const { client } = await durable(house.house, "dashboard");
-  await subscribed(client, "orders/#");
+  const client = await durableOn(house.house, "dashboard", "orders/#");
   await left(client);
   await house.house.away("dashboard");
   const provider = house.house.providers.get(house.house.configuration.session.storage)!;

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpHouse } from "../support/house.ts";
 import { storedMessages, TX_COMMIT, TX_SELECT, withQueues } from "../support/shortcuts.ts";
+import { pinged, subscribed } from "../../support/clients.ts";
 
 const CHANNELS = `
 log: {type: append, filter: log/#}
@@ -17,8 +18,7 @@ function publish(key: string, headers: Record<string, amqp.Plain>, body = "stop"
 Deno.test("B11 CC and BCC reach subscribers, channels and jobs, and an AMQP queue only once", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using device = await house.house.client();
-  await device.subscribe({ packetId: 1, subscriptions: [{ filter: "cmd/#", qos: 0 }] });
-  await device.expectSuback(1, [0]);
+  await subscribed(device, "cmd/#", 0);
   using client = await withQueues(house);
   // A receiver of a further key alone satisfies `mandatory`.
   await client.call(publish("nobody", { BCC: ["cmd.z"] }), "ack");
@@ -38,14 +38,12 @@ Deno.test("B11 CC and BCC reach subscribers, channels and jobs, and an AMQP queu
     topics.push(topic);
   }
   assert.deepEqual(topics.sort(), ["cmd/a", "cmd/a", "cmd/b", "cmd/b", "cmd/c", "cmd/c"]);
-  await device.pingreq();
-  await device.expectPingresp();
+  await pinged(device);
   await using later = await house.killed();
   assert.deepEqual(storedMessages(later), ["all:stop", "all:stop"]);
   assert.equal(later.provider.queue("jobs").depth(), 2);
   using reader = await later.house.client();
-  await reader.subscribe({ packetId: 1, subscriptions: [{ filter: "log/#", qos: 0 }] });
-  await reader.expectSuback(1, [0]);
+  await subscribed(reader, "log/#", 0);
   for (let i = 0; i < 2; i++) assert.equal((await reader.expect("publish")).topic, "log/1");
 });
 

@@ -1,6 +1,6 @@
 /** Messages to `amq.topic` for MQTT sessions that are offline. */
 import assert from "node:assert/strict";
-import { durable, left, subscribed, taken } from "../../support/clients.ts";
+import { durable, durableOn, left, subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
@@ -11,8 +11,7 @@ import { TX_COMMIT, TX_SELECT, withQueues } from "../support/shortcuts.ts";
 
 async function withSleeper(filter: string, qos = 1, settings = ""): Promise<AmqpHouse> {
   const house = await AmqpHouse.open({ amqp: settings });
-  const { client } = await durable(house.house, "valve");
-  await subscribed(client, filter, qos);
+  const client = await durableOn(house.house, "valve", filter, { qos });
   await left(client);
   await house.house.away("valve");
   return house;

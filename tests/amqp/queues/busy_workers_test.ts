@@ -1,6 +1,7 @@
 /** Replies and stops while the workers of a `queue` channel keep settling jobs. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { subscribed } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -75,11 +76,7 @@ Deno.test("A77 no job is handed out after SIGTERM, while the stop waits for an A
   await slow.call(amqp.confirmSelect(1), "select-ok");
   for (const job of ["first", "second"]) await slow.call(amqp.publish(1, "", "jobs", job), "ack");
   using worker = await WireClient.connected(broker.port);
-  await worker.subscribe({
-    packetId: 1,
-    subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }],
-  });
-  await worker.expectSuback(1, [1]);
+  await subscribed(worker, "$saguin/queue/jobs");
   const { packetId, properties: { correlationData } } = await worker.expectPublish();
   await worker.puback(packetId!);
 

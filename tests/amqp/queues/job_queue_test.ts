@@ -1,6 +1,7 @@
 /** `queue` channels as AMQP queues: one pool for MQTT workers and AMQP consumers. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { subscribed } from "../../support/clients.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 import * as amqp from "../support/amqp_bytes.ts";
@@ -39,11 +40,7 @@ function depth(house: AmqpHouse): number {
 
 async function worker(house: AmqpHouse, clientId: string): Promise<WireClient> {
   const client = await house.house.client({ clientId });
-  await client.subscribe({
-    packetId: 1,
-    subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }],
-  });
-  await client.expectSuback(1, [1]);
+  await subscribed(client, "$saguin/queue/jobs");
   return client;
 }
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as frames from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { Gateway } from "../../http/gateway.ts";
+import { pinged } from "../../support/clients.ts";
 import { acl, EVERYTHING, type Guarded, SECRET } from "../../support/guarded.ts";
 import { text } from "../../support/house.ts";
 import { basic } from "../../support/http.ts";
@@ -40,12 +41,6 @@ async function received(client: WireClient, count: number): Promise<string[]> {
     payloads.push(text(packet));
   }
   return payloads;
-}
-
-/** Returns when the broker has read all that the client sent, and has sent it nothing else. */
-async function nothingMore(client: WireClient): Promise<void> {
-  await client.pingreq();
-  await client.expectPingresp();
 }
 
 async function publishAll(guarded: Guarded, client: WireClient, below: string, names: string[]) {
@@ -148,12 +143,12 @@ Deno.test("a back end that decides topics", async (t) => {
     for (const [, below] of readers) await publishAll(guarded, root, below, ["1", "no", "2", "3"]);
     for (const [i, [, below]] of readers.entries()) {
       await asked({ topic: `${below}/1`, acc: READ });
-      await nothingMore(subscribers[i]);
+      await pinged(subscribers[i]);
     }
     backEnd.fails = undefined;
     for (const [i, [filter]] of readers.entries()) {
       assert.deepEqual(await received(subscribers[i], 3), ["1", "2", "3"], filter);
-      await nothingMore(subscribers[i]);
+      await pinged(subscribers[i]);
     }
   });
 

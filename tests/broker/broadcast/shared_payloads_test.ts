@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
 import {
   durable,
+  durableOn,
   left,
   published,
   publishedTwice,
@@ -20,8 +21,7 @@ function logBytes(house: House): number {
 
 /** Lets a device subscribe, receive the firmware and leave without an acknowledgement. */
 async function interrupted(house: House, device: string, qos: number): Promise<void> {
-  const { client } = await durable(house, device);
-  await subscribed(client, "firmware", qos);
+  const client = await durableOn(house, device, "firmware", { qos });
   assert.ok(text(await client.expectPublish("firmware")) === FIRMWARE);
   await left(client);
   await house.away(device);
@@ -70,8 +70,7 @@ overBoth("D17.16 a full provider keeps the shared payload of a QoS 2 delivery in
   await publishedTwice(publisher, "firmware", FIRMWARE, { retain: true });
   await interrupted(house, "device", 2);
   for (const name of ["0", "1", "2"]) {
-    const { client } = await durable(house, name);
-    await subscribed(client, `news/${name}`);
+    const client = await durableOn(house, name, `news/${name}`);
     await left(client);
   }
   for (let n = 0; n < 24; n++) await published(publisher, `news/${n % 3}`, FIRMWARE);

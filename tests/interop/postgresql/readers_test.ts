@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { BridgeSite, Ear, numbered, publish } from "../../bridge/sites.ts";
 import { fill } from "../../http/records/reading.ts";
-import { left, subscribed, taken } from "../../support/clients.ts";
+import { held, left, subscribed, taken } from "../../support/clients.ts";
 import { WireClient } from "../../support/wire.ts";
 import { PostgresServer, serverOfFile } from "./support/server.ts";
 
@@ -16,8 +16,7 @@ Deno.test("D5.25 D11.26 a device keeps its session over others' retention, and r
   const session = { clientId: "pump", cleanStart: false, properties: { sessionExpiry: 600 } };
   const before = await WireClient.connected(site.port, session);
   await subscribed(before, "log/pump");
-  await before.publish({ topic: "up/x", payload: "old", qos: 2, packetId: 1 });
-  await before.expectPubrec(1);
+  await held(before, "up/x", "old", 1);
   await left(before);
   await publish(site, ...numbered(20, () => `log/valve=${"x".repeat(1_000)}`));
   await site.said(/"retention removed records"/);
@@ -26,8 +25,7 @@ Deno.test("D5.25 D11.26 a device keeps its session over others' retention, and r
   using ear = await Ear.at(site, "up/x");
   using after = await WireClient.connected(site.port, session);
   await taken(after, "log/pump", "stop");
-  await after.publish({ topic: "up/x", payload: "new", qos: 2, packetId: 1 });
-  await after.expectPubrec(1);
+  await held(after, "up/x", "new", 1);
   await after.pubrel(1);
   assert.deepEqual(await ear.upTo(["up/x=new"]), ["up/x=new"]);
 });

@@ -4,7 +4,7 @@ import { examples } from "../../manual/pages.ts";
 import { appended, message, submit, window } from "../../storage/conformance/subject.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
-import { left, published, subscribed, taken } from "../../support/clients.ts";
+import { held, left, published, subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { until, within } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -37,8 +37,7 @@ Deno.test("Q5 unread messages, a QoS 2 hold and the Wills of a dead broker's cli
   await using two = await member(parts);
   const away = await WireClient.connected(one.port, KEPT);
   await subscribed(away, "news/#");
-  await away.publish({ topic: "news/held", payload: "b", qos: 2, packetId: 7 });
-  await away.expectPubrec(7);
+  await held(away, "news/held", "b", 7);
   await left(away);
   using device = await WireClient.connected(one.port, {
     clientId: "device",

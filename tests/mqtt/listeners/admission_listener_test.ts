@@ -5,6 +5,7 @@ import {
   configurationText,
 } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
+import { pinged } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { sleep, until } from "../../support/wait.ts";
 import { type ConnectOptions, encodeConnect } from "../../support/mqtt_bytes.ts";
@@ -84,10 +85,8 @@ Deno.test("with every slot taken a CONNECT gets 0x89, or 0x03 in MQTT 3.1.1, una
 
   await first.disconnect();
   using next = await connected(broker, "next");
-  await next.pingreq();
-  await next.expectPingresp();
-  await second.pingreq();
-  await second.expectPingresp();
+  await pinged(next);
+  await pinged(second);
 });
 
 Deno.test("the opening bytes are enough for the answer, and needed for it", async () => {
@@ -301,8 +300,7 @@ Deno.test("connect_timeout closes who has sent no whole CONNECT, and only those"
   silent.close();
   slow.close();
   await sleep(300);
-  await good.pingreq();
-  await good.expectPingresp();
+  await pinged(good);
 });
 
 Deno.test("a stopping broker closes those who have sent no CONNECT", async () => {

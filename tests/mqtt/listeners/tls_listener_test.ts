@@ -8,6 +8,7 @@ import {
   temporaryPlace,
 } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
+import { pinged, subscribed } from "../../support/clients.ts";
 import { encodeConnect } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
 import { sleep, until } from "../../support/wait.ts";
@@ -74,8 +75,7 @@ function mutual(required = true): (place: Place) => string[] {
 async function exchange(client: WireClient, clientId: string): Promise<void> {
   await client.connect({ clientId });
   await client.expectConnack();
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: `${clientId}/#`, qos: 1 }] });
-  await client.expectSuback(1, [1]);
+  await subscribed(client, `${clientId}/#`);
   const payload = new Uint8Array(100_000).map((_, i) => i * 31 & 0xff);
   await client.publish({ topic: `${clientId}/t`, payload, qos: 1, packetId: 2 });
   const answers = [await client.next(), await client.next()];
@@ -393,8 +393,7 @@ Deno.test("the end of a connection is said in TLS too", async () => {
   const client = WireClient.over(conn);
   await client.connect({ clientId: "c" });
   await client.expectConnack();
-  await client.pingreq();
-  await client.expectPingresp();
+  await pinged(client);
   await client.connect({ clientId: "c" });
   assert.equal((await client.expect("disconnect")).reasonCode, 0x82);
   // A stream cut without its end would reject.
@@ -411,8 +410,7 @@ Deno.test("a client that stops reading holds its backlog here, is timed out, and
   using stuck = await tlsClient(port("listener"), { trust: authority });
   await stuck.connect({ clientId: "stuck" });
   await stuck.expectConnack();
-  await stuck.subscribe({ packetId: 1, subscriptions: [{ filter: "flood", qos: 0 }] });
-  await stuck.expectSuback(1, [0]);
+  await subscribed(stuck, "flood", 0);
   using publisher = await WireClient.connected(broker.port, { clientId: "publisher" });
   const before = broker.residentBytes();
   const payload = new Uint8Array(256 * 1024);

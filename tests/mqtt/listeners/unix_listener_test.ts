@@ -6,6 +6,7 @@ import {
   runToEnd,
   temporaryPlace,
 } from "../../support/broker_process.ts";
+import { subscribed } from "../../support/clients.ts";
 import { encodeConnect, join } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
 import { until } from "../../support/wait.ts";
@@ -64,8 +65,7 @@ Deno.test("MQTT runs over a Unix socket, whose permissions are those of its mode
     const path = socketPath(broker.place);
     assert.equal(Deno.statSync(path).mode! & 0o777, bits);
     using client = await connected(path, "local");
-    await client.subscribe({ packetId: 1, subscriptions: [{ filter: "t", qos: 1 }] });
-    await client.expectSuback(1, [1]);
+    await subscribed(client, "t");
     await client.publish({ topic: "t", payload: "x", qos: 0 });
     await client.expectPublish("t", "x");
     await broker.line(/msg="a client connected" client=local listener=unix address=\//);
@@ -191,8 +191,7 @@ Deno.test("several listeners of every kind serve one broker", async () => {
   for (const [i, client] of clients.entries()) {
     await client.connect({ clientId: `client-${i}` });
     await client.expectConnack();
-    await client.subscribe({ packetId: 1, subscriptions: [{ filter: "all", qos: 0 }] });
-    await client.expectSuback(1, [0]);
+    await subscribed(client, "all", 0);
   }
   await clients[5].publish({ topic: "all", payload: "hello", qos: 0 });
   for (const client of clients) await client.expectPublish("all", "hello");

@@ -72,8 +72,7 @@ Deno.test("MQTT-6.0.0 MQTT runs over WebSocket, packets split and joined across 
     await client.send(piece);
   }
   await client.expectConnack();
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "t", qos: 0 }] });
-  await client.expectSuback(1, [0]);
+  await subscribed(client, "t", 0);
   const publishes = [1, 2, 3].map((i) =>
     encodePublish({ level: 5, topic: "t", payload: `${i}`, qos: 1, packetId: i })
   );
@@ -302,8 +301,7 @@ Deno.test("a client that stops reading is timed out over WebSocket too", async (
   const { broker, port } = await start({ limits: "write_timeout: 1s\nburst_bytes: 1MiB" });
   await using _ = broker;
   const { client } = await connected(port, "stuck");
-  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "flood", qos: 0 }] });
-  await client.expectSuback(1, [0]);
+  await subscribed(client, "flood", 0);
   using publisher = await WireClient.connected(broker.port, { clientId: "publisher" });
   const before = broker.residentBytes();
   const payload = new Uint8Array(256 * 1024);

@@ -1,6 +1,6 @@
 /** A session whose subscription a changed queue refuses is kept for a day, while its client is away. */
 import assert from "node:assert/strict";
-import { durable, left, subscribed } from "../../support/clients.ts";
+import { durable, durableOn, left, subscribed } from "../../support/clients.ts";
 import { overBoth } from "../../support/house.ts";
 import { HOUR, InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
@@ -13,8 +13,7 @@ overBoth("a refused session ends when its client connects, or after a day of run
   snapshots: true,
 }, async (house) => {
   for (const clientId of ["back", "away"]) {
-    const { client } = await durable(house, clientId, { expiry: WEEK });
-    await subscribed(client, "jobs/#");
+    const client = await durableOn(house, clientId, "jobs/#", { expiry: WEEK });
     await left(client);
   }
   house.change({ channels: JOBS });

@@ -3,10 +3,12 @@ import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
+  durableOn,
   left,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -44,8 +46,7 @@ rules(
     "I11 a wide filter is served from channels and broadcast, never from a queue": async (
       house,
     ) => {
-      using client = await house.client({ clientId: "9 wide" });
-      await subscribed(client, "+/9 wide");
+      using client = await readerOn(house, "9 wide", "+/9 wide");
       for (const kind of ["log", "values", "plain", "jobs"]) {
         await written(house, `${kind}/9 wide`, kind);
       }
@@ -107,8 +108,7 @@ rules(
       for (const level of LEVELS) {
         const id = `9.2 ${level}`;
         const topic = `log/9.2/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
+        const client = await durableOn(house, id, topic, { level });
         await written(house, topic, "1");
         await taken(client, topic, "1");
         await client.unsubscribe({ filters: [topic] });
@@ -131,8 +131,7 @@ rules(
       for (const level of LEVELS) {
         const id = `9.4 ${level}`;
         const topic = `log/9.4/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
+        const client = await durableOn(house, id, topic, { level });
         await written(house, topic, "A");
         await client.expectPublish(topic, "A");
         client.close();
@@ -206,8 +205,7 @@ rules(
       ) => {
         await written(house, "values/9.10/a", "a");
         await written(house, "values/9.10/b", "b");
-        const { client } = await durable(house, "9.10");
-        await subscribed(client, "values/9.10/+");
+        const client = await durableOn(house, "9.10", "values/9.10/+");
         assert.deepEqual((await takenAll(client, 2)).map(text).sort(), ["a", "b"]);
         await left(client);
         await written(house, "values/9.10/a", "changed");
@@ -231,8 +229,7 @@ rules(
       for (const level of LEVELS) {
         const id = `9.11 ${level}`;
         const topic = `plain/9.11/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
+        const client = await durableOn(house, id, topic, { level });
         await written(house, topic, "1", "2");
         await taken(client, topic, "1");
         await client.expectPublish(topic, "2");
@@ -247,8 +244,7 @@ rules(
     },
 
     "a PUBACK for what this connection was not sent is ignored": async (house) => {
-      const { client } = await durable(house, "9.12");
-      await subscribed(client, "log/9.12");
+      const client = await durableOn(house, "9.12", "log/9.12");
       for (const id of [1, 2, 65_535]) {
         await client.puback(id);
       }
@@ -283,8 +279,7 @@ overBoth(
   "06 9.3 after a clean DISCONNECT what was acknowledged before it is stored",
   { channels: CHANNELS, snapshots: true },
   async (house) => {
-    const { client } = await durable(house, "9.3");
-    await subscribed(client, "log/9.3");
+    const client = await durableOn(house, "9.3", "log/9.3");
     await written(house, "log/9.3", "1", "2");
     await taken(client, "log/9.3", "1");
     await taken(client, "log/9.3", "2");
@@ -305,8 +300,7 @@ overBoth(
   async (house) => {
     for (const level of LEVELS) {
       const id = `9.8 ${level}`;
-      const { client } = await durable(house, id, { level });
-      await subscribed(client, "log/9.8");
+      const client = await durableOn(house, id, "log/9.8", { level });
       await written(house, "log/9.8", "acknowledged");
       await taken(client, "log/9.8", "acknowledged");
       await left(client);

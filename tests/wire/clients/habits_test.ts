@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
+  held,
   nothingMore,
   published,
   publishedTwice,
@@ -79,13 +80,11 @@ rules(
         await old.expectSuback(4, [1, 0]);
         await old.send(packet(0x38, text("bits"), [0x78]));
         assert.equal((await old.expectPublish("bits", "x")).dup, false);
-        await old.publish({ topic: "nobody", payload: "y", qos: 2, packetId: 2 });
-        await old.expectPubrec(2);
+        await held(old, "nobody", "y", 2);
         await old.send(packet(0x60, [0, 2]));
         await old.expectPubcomp(2);
         using writer = await house.client();
-        await writer.publish({ topic: "bits", payload: "y", qos: 2, packetId: 1 });
-        await writer.expectPubrec(1);
+        await held(writer, "bits", "y", 1);
         await writer.pubrel(1);
         const { packetId } = await old.expectPublish("bits", "y");
         await old.send(packet(0x54, [packetId >> 8, packetId & 0xff]));

@@ -1,6 +1,13 @@
 /** Hanging up another client. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  nothingMore,
+  published,
+  readerOn,
+  taken,
+} from "../../support/clients.ts";
 import { rules, text } from "../../support/house.ts";
 import { refused, request } from "../../support/requests.ts";
 
@@ -19,8 +26,7 @@ rules(
       for (const level of [5, 4] as const) {
         const id = `12 ${level}`;
         const topic = `log/12/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
+        const client = await durableOn(house, id, topic, { level });
         await published(writer, topic, "before");
         await taken(client, topic, "before");
         const { reply, code } = await request(admin, VERB, id);
@@ -38,15 +44,13 @@ rules(
 
     "a job that the target held goes back": async (house) => {
       using admin = await house.client({ clientId: "12 jobs admin" });
-      using holder = await house.client({ clientId: "12 holder" });
-      await subscribed(holder, "$saguin/queue/jobs");
+      using holder = await readerOn(house, "12 holder", "$saguin/queue/jobs");
       await published(admin, "jobs/12", "work");
       await house.time.pass(200);
       await holder.expectPublish("jobs/12", "work");
       await request(admin, VERB, "12 holder");
       await holder.expectClose(0x98);
-      using next = await house.client({ clientId: "12 next" });
-      await subscribed(next, "$saguin/queue/jobs");
+      using next = await readerOn(house, "12 next", "$saguin/queue/jobs");
       await house.time.pass(200);
       const { properties } = await next.expectPublish("jobs/12", "work");
       const { responseTopic, correlationData } = properties;

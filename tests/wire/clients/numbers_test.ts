@@ -1,6 +1,6 @@
 /** The numbers that clients rely on. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import { durableOn, nothingMore, published, readerOn, taken } from "../../support/clients.ts";
 import { rules } from "../../support/house.ts";
 import { request } from "../../support/requests.ts";
 import { sessionReader } from "../../../src/storage/contract.ts";
@@ -22,15 +22,13 @@ rules(
   {
     "a new job reaches an idle worker while no time passes": async (house) => {
       using writer = await house.client({ clientId: "15w" });
-      using worker = await house.client({ clientId: "15" });
-      await subscribed(worker, "$saguin/queue/jobs");
+      using worker = await readerOn(house, "15", "$saguin/queue/jobs");
       await house.time.pass(1_000);
       await published(writer, "jobs/15", "work");
       const { properties } = await worker.expectPublish("jobs/15", "work");
 
       // The last attempt of a job that is returned: its dead letter is there at once.
-      using reader = await house.client({ clientId: "15 letters" });
-      await subscribed(reader, "jobs/__dlq/#");
+      using reader = await readerOn(house, "15 letters", "jobs/__dlq/#");
       const { responseTopic, correlationData } = properties;
       await request(worker, responseTopic!, "return", { correlationData });
       await taken(reader, "jobs/__dlq/15", "work");
@@ -40,8 +38,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "15 position w" });
-      const { client } = await durable(house, "15 position");
-      await subscribed(client, "log/15");
+      const client = await durableOn(house, "15 position", "log/15");
       await published(writer, "log/15", "x");
       const channel = house.broker.routes.channel("log");
       assert.ok(channel?.kind === "append");

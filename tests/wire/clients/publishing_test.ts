@@ -1,6 +1,6 @@
 /** Publishing, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
-import { nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import { nothingMore, published, readerOn, subscribed, taken } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
 import { refused } from "../../support/requests.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -27,8 +27,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "8w" });
-      using reader = await house.client({ clientId: "8r" });
-      await subscribed(reader, "log/8");
+      using reader = await readerOn(house, "8r", "log/8");
       const userProperties = [["saguin-id", "mine"], ["saguin-attempt", "9"]] as const;
       for (let i = 0; i < 2; i++) {
         await published(writer, "log/8", "x", { properties: { userProperties } });

@@ -1,7 +1,14 @@
 /** What the verbs have in common. */
 import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
-import { nothingMore, published, stuffed, subscribed, taken } from "../../support/clients.ts";
+import {
+  nothingMore,
+  published,
+  readerOn,
+  stuffed,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { type House, rules, text } from "../../support/house.ts";
 import { refused, request } from "../../support/requests.ts";
 import { until } from "../../support/wait.ts";
@@ -25,8 +32,7 @@ rules(
   {
     "a request becomes no record, is not fanned out and not retained": async (house) => {
       using client = await durableClient(house, "2.1");
-      using other = await house.client({ clientId: "2.1 other" });
-      await subscribed(other, "#");
+      using other = await readerOn(house, "2.1 other", "#");
       for (const [topic, payload] of VERBS) {
         await client.publish({
           topic,
@@ -41,8 +47,7 @@ rules(
       }
       await nothingMore(other);
       assert.equal(house.broker.routes.channel("log")!.store.next(), 1);
-      using late = await house.client({ clientId: "2.1 late" });
-      await subscribed(late, "#");
+      using late = await readerOn(house, "2.1 late", "#");
       await nothingMore(late);
     },
 
@@ -61,8 +66,7 @@ rules(
 
     "06 2.3 a reply goes to the asker alone, unasked for, at QoS 0 without RETAIN, and is not kept":
       async (house) => {
-        using third = await house.client({ clientId: "2.3 third" });
-        await subscribed(third, "2.3/#");
+        using third = await readerOn(house, "2.3 third", "2.3/#");
         const asking = await durableClient(house, "2.3");
         for (const [topic, payload] of VERBS) {
           const { reply } = await request(asking, topic, payload, { responseTopic: "2.3/mine" });
@@ -217,8 +221,7 @@ rules(
           properties: { responseTopic: "r" },
         });
       }
-      using other = await house.client({ clientId: "2.10 other" });
-      await subscribed(other, "log/2.10");
+      using other = await readerOn(house, "2.10 other", "log/2.10");
       await published(writer, "log/2.10", "in time");
       await taken(other, "log/2.10", "in time");
       await house.time.pass(6_000);

@@ -1,7 +1,14 @@
 /** Moving one's own position, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  nothingMore,
+  published,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { type House, property, rules, text } from "../../support/house.ts";
 import { refused, request } from "../../support/requests.ts";
 import type { WireClient } from "../../support/wire.ts";
@@ -120,8 +127,7 @@ rules(
 
     "MQTT 3.1.1 seeks too: the answers come on the channel's own reply topic": async (house) => {
       using writer = await house.client({ clientId: "5 old w" });
-      const { client } = await durable(house, "5 old", { level: 4 });
-      await subscribed(client, "log/5 old");
+      const client = await durableOn(house, "5 old", "log/5 old", { level: 4 });
       const at = await next(house);
       await published(writer, "log/5 old", "again");
       await taken(client, "log/5 old", "again");

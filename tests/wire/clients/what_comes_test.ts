@@ -1,6 +1,6 @@
 /** What a delivery carries, on each kind of topic, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
-import { published, subscribed, taken } from "../../support/clients.ts";
+import { published, readerOn, subscribed, taken } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
 
 const CHANNELS = `
@@ -54,8 +54,7 @@ rules(
 
     "forms: a UUIDv7, decimal offsets, Unix milliseconds": async (house) => {
       using writer = await house.client({ clientId: "7 forms w" });
-      using reader = await house.client({ clientId: "7 forms" });
-      await subscribed(reader, "log/7 forms");
+      using reader = await readerOn(house, "7 forms", "log/7 forms");
       const at = Number(house.time.wall() / 1_000_000n);
       await published(writer, "log/7 forms", "x", { properties: { messageExpiry: 60 } });
       const packet = await taken(reader, "log/7 forms");
@@ -68,22 +67,19 @@ rules(
 
     "the channel's name where the filter reaches more than one": async (house) => {
       using writer = await house.client({ clientId: "7 name w" });
-      using reader = await house.client({ clientId: "7 name" });
-      await subscribed(reader, "+/7 name");
+      using reader = await readerOn(house, "7 name", "+/7 name");
       for (const name of ["log", "more"]) {
         await published(writer, `${name}/7 name`, "x");
         assert.deepEqual(property(await taken(reader, `${name}/7 name`), "saguin-channel"), [name]);
       }
-      using narrow = await house.client({ clientId: "7 narrow" });
-      await subscribed(narrow, "log/7 narrow");
+      using narrow = await readerOn(house, "7 narrow", "log/7 narrow");
       await published(writer, "log/7 narrow", "x");
       assert.deepEqual(property(await taken(narrow), "saguin-channel"), []);
     },
 
     "broadcast has no offset, and an id only from its publisher": async (house) => {
       using writer = await house.client({ clientId: "7 plain w" });
-      using reader = await house.client({ clientId: "7 plain" });
-      await subscribed(reader, "plain/#");
+      using reader = await readerOn(house, "7 plain", "plain/#");
       await published(writer, "plain/a", "x", {
         properties: { userProperties: [["saguin-id", "mine"], ["saguin-offset", "7"]] },
       });

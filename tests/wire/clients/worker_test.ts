@@ -1,6 +1,14 @@
 /** What a worker sees, rule by rule. */
 import assert from "node:assert/strict";
-import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  left,
+  nothingMore,
+  published,
+  readerOn,
+  taken,
+} from "../../support/clients.ts";
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import { request } from "../../support/requests.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
@@ -24,10 +32,8 @@ const TICK_MS = 200;
 const PIN = "$saguin/queue/jobs";
 type Offer = Received<"publish">;
 
-async function worker(house: House, clientId: string, queue = "jobs"): Promise<WireClient> {
-  const client = await house.client({ clientId });
-  await subscribed(client, `$saguin/queue/${queue}`);
-  return client;
+function worker(house: House, clientId: string, queue = "jobs"): Promise<WireClient> {
+  return readerOn(house, clientId, `$saguin/queue/${queue}`);
 }
 
 async function offered(house: House, client: WireClient, payload?: string): Promise<Offer> {
@@ -224,8 +230,7 @@ rules(
       await house.time.pass(1_500);
       const third = await client.expectPublish("jobs/6.9", "failing");
       assert.equal(attempt(third), 3);
-      using reader = await house.client({ clientId: "6.9 letters" });
-      await subscribed(reader, "jobs/__dlq/#");
+      using reader = await readerOn(house, "6.9 letters", "jobs/__dlq/#");
       await answer(client, third, "return");
       const deadLetter = await taken(reader, "jobs/__dlq/6.9", "failing");
       assert.deepEqual(property(deadLetter, "saguin-dlq-reason"), ["attempts_exhausted"]);
@@ -262,8 +267,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "6.11w" });
-      const { client } = await durable(house, "6.11");
-      await subscribed(client, PIN);
+      const client = await durableOn(house, "6.11", PIN);
       await published(writer, "jobs/6.11", "work");
       const offer = await offered(house, client, "work");
       await left(client);
@@ -290,8 +294,7 @@ rules(
         });
         const offer = await offered(house, client, "work");
         await answer(client, offer, "return");
-        using reader = await house.client({ clientId: "6 dlq reader" });
-        await subscribed(reader, "once/x/__dlq");
+        using reader = await readerOn(house, "6 dlq reader", "once/x/__dlq");
         const deadLetter = await taken(reader, "once/x/__dlq", "work");
         assert.deepEqual(property(deadLetter, "saguin-dlq-reason"), ["attempts_exhausted"]);
         const [id] = property(deadLetter, "saguin-id");

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   subscribed,
@@ -32,8 +33,7 @@ overBoth(
   { channels: CHANNELS },
   async (house) => {
     await written(house, "late/a", ["before"]);
-    const { client } = await durable(house, "r");
-    await subscribed(client, "late/#");
+    const client = await durableOn(house, "r", "late/#");
     await written(house, "late/a", ["after"]);
     await client.expectPublish("late/a", "after");
     await using killed = await house.killed();
@@ -51,8 +51,7 @@ overBoth(
   "I1 retention that passes where a reader began while the broker is down is reported as a gap",
   { channels: CHANNELS },
   async (house) => {
-    const { client } = await durable(house, "r");
-    await subscribed(client, "brief/#");
+    const client = await durableOn(house, "r", "brief/#");
     await written(house, "brief/a", ["unread"]);
     await client.expectPublish("brief/a", "unread");
     await using killed = await house.killed(60_000);
@@ -67,8 +66,7 @@ overBoth(
 overBoth("D12.13 what waits to be sent again is given up by a seek", {
   channels: CHANNELS,
 }, async (house) => {
-  const { client } = await durable(house, "r");
-  await subscribed(client, "log/#");
+  const client = await durableOn(house, "r", "log/#");
   await written(house, "log/a", ["1", "2", "3"]);
   for (const payload of ["1", "2", "3"]) await client.expectPublish("log/a", payload);
   client.close();
@@ -89,8 +87,7 @@ overBoth("D12.13 what waits to be sent again is given up by a seek", {
 overBoth("a record at QoS 0 waits for what is sent again before it", {
   channels: CHANNELS,
 }, async (house) => {
-  const { client } = await durable(house, "r");
-  await subscribed(client, "log/#");
+  const client = await durableOn(house, "r", "log/#");
   await written(house, "log/a", ["1", "2"]);
   for (const payload of ["1", "2"]) await client.expectPublish("log/a", payload);
   client.close();
@@ -111,8 +108,7 @@ overBoth("I8 a group's copy of a value keeps its identity over a restart", {
   channels: "log:\n  type: latest\n  filter: log/#",
   snapshots: true,
 }, async (house) => {
-  const { client } = await durable(house, "r");
-  await subscribed(client, "$share/g/log/#");
+  const client = await durableOn(house, "r", "$share/g/log/#");
   await written(house, "log/a", ["1"]);
   const before = await client.expectPublish("log/a", "1");
   await house.restart();
@@ -129,8 +125,7 @@ overBoth("I18 subscribing again forgets nothing that is owed, over a restart", {
   channels: CHANNELS,
   snapshots: true,
 }, async (house) => {
-  const { client } = await durable(house, "r", { properties: { receiveMaximum: 1 } });
-  await subscribed(client, "cast/#");
+  const client = await durableOn(house, "r", "cast/#", { properties: { receiveMaximum: 1 } });
   await written(house, "cast/a", ["1", "2"]);
   await client.expectPublish("cast/a", "1");
   await subscribed(client, "cast/#");

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
@@ -74,8 +75,7 @@ rules(
 
     "start: tail serves what arrives next": async (house) => {
       await filled(house, "d11.3w", "tail/d11.3", 3);
-      const { client } = await durable(house, "d11.3");
-      await subscribed(client, "tail/#");
+      const client = await durableOn(house, "d11.3", "tail/#");
       await nothingMore(client);
       await filled(house, "d11.3w", "tail/d11.3", 1);
       await taken(client, "tail/d11.3", "1");
@@ -88,8 +88,7 @@ rules(
     },
 
     "history of a start: tail channel takes a durable session and a seek": async (house) => {
-      const { client } = await durable(house, "d11.8");
-      await subscribed(client, "tail/#");
+      const client = await durableOn(house, "d11.8", "tail/#");
       await client.publish({
         topic: "$saguin/consumer/tail/seek",
         payload: "0",
@@ -130,8 +129,7 @@ rules(
         for (const topic of ["log/d11.5/a", "log/d11.5/b", "log/d11.5/a"]) {
           await published(writer, topic, topic);
         }
-        const { client } = await durable(house, "d11.5", { keepAlive: 0 });
-        await subscribed(client, "log/d11.5/a");
+        const client = await durableOn(house, "d11.5", "log/d11.5/a", { keepAlive: 0 });
         const first = await client.expectPublish("log/d11.5/a");
         await client.expectPublish("log/d11.5/a");
         // In the first 30 seconds, an added filter would begin where the reader began.
@@ -226,8 +224,7 @@ rules(
 
     "at QoS 0 the position moves with the write": async (house) => {
       await filled(house, "d11.12w", "log/d11.12", 3);
-      const { client } = await durable(house, "d11.12");
-      await subscribed(client, "log/d11.12", 0);
+      const client = await durableOn(house, "d11.12", "log/d11.12", { qos: 0 });
       for (let i = 1; i <= 3; i++) {
         await client.expectPublish("log/d11.12", String(i));
       }
@@ -256,8 +253,7 @@ rules(
 
     "D11.14 a clean DISCONNECT stores every acknowledgement before the close": async (house) => {
       await filled(house, "d11.14w", "log/d11.14", 5);
-      const { client } = await durable(house, "d11.14");
-      await subscribed(client, "log/d11.14");
+      const client = await durableOn(house, "d11.14", "log/d11.14");
       const got = await takenAll(client, 3);
       for (const payload of ["4", "5"]) {
         await client.expectPublish("log/d11.14", payload);
@@ -274,8 +270,7 @@ rules(
         house,
       ) => {
         using writer = await house.client({ clientId: "d11.16w" });
-        const { client } = await durable(house, "d11.16");
-        await subscribed(client, "log/d11.16");
+        const client = await durableOn(house, "d11.16", "log/d11.16");
         await published(writer, "log/d11.16", "A");
         const first = await client.expectPublish("log/d11.16", "A");
         client.close();
@@ -294,8 +289,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "9.2w" });
-      const { client } = await durable(house, "9.2");
-      await subscribed(client, "log/9.2");
+      const client = await durableOn(house, "9.2", "log/9.2");
       await published(writer, "log/9.2", "1");
       await taken(client, "log/9.2", "1");
       await client.unsubscribe({ filters: ["log/9.2"] });
@@ -382,8 +376,7 @@ overBoth(
   },
   async (house) => {
     await filled(house, "w", "log/x", 6);
-    const { client } = await durable(house, "a", { properties: { receiveMaximum: 4 } });
-    await subscribed(client, "log/x");
+    const client = await durableOn(house, "a", "log/x", { properties: { receiveMaximum: 4 } });
     const sent: Received<"publish">[] = [];
     for (let i = 0; i < 4; i++) sent.push(await client.expectPublish());
     await client.puback(sent[0].packetId);
@@ -417,8 +410,7 @@ overBoth("D11.14 a position that the store refuses is written with every flush u
   channels: CHANNELS,
 }, async (house) => {
   await filled(house, "w", "log/x", 2);
-  const { client } = await durable(house, "a");
-  await subscribed(client, "log/x");
+  const client = await durableOn(house, "a", "log/x");
   house.faults.refuse("log.savePosition");
   await takenAll(client, 2);
   await nothingMore(client);

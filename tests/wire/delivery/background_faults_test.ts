@@ -1,7 +1,7 @@
 /** Work that no client waits for fails or deletes data. The log says so, and the broker goes on. */
 import assert from "node:assert/strict";
 import { RETAINED, StorageFailure } from "../../../src/storage/contract.ts";
-import { durable, left, published, subscribed, taken } from "../../support/clients.ts";
+import { durable, left, published, readerOn, subscribed, taken } from "../../support/clients.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
@@ -51,15 +51,13 @@ overBoth(
   { channels: "log: {type: append}", limits: "max_session_expiry: 1m" },
   async (house) => {
     using writer = await house.client(NEVER_PINGS);
-    const member = await house.client({ clientId: "member" });
-    await subscribed(member, "$share/g/log/#");
+    const member = await readerOn(house, "member", "$share/g/log/#");
     await left(member);
     await published(writer, "log/t", "waits");
     house.faults.refuse("log.dropPosition");
     await said(house, "cannot remove the position of a group", 30_000);
     house.faults.clear();
-    using next = await house.client({ clientId: "next" });
-    await subscribed(next, "$share/g/log/#");
+    using next = await readerOn(house, "next", "$share/g/log/#");
     await taken(next, "log/t", "waits");
   },
 );
@@ -81,8 +79,7 @@ overBoth(
     await published(writer, "t/a", "old", { retain: true });
     const store = house.providers.get("store")!.latest(RETAINED);
     store.scan = () => ({ next: () => Promise.reject(new StorageFailure("failed", "unreadable")) });
-    using reader = await house.client({ clientId: "reader" });
-    await subscribed(reader, "t/#");
+    using reader = await readerOn(house, "reader", "t/#");
     await said(house, "cannot serve retained values to a subscriber", 0);
     await published(writer, "t/b", "new");
     await taken(reader, "t/b", "new");

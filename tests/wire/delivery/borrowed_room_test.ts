@@ -1,7 +1,14 @@
 /** Queues that grow beyond `session_queue_bytes` with `borrow_queue_room`. */
 import assert from "node:assert/strict";
 import { memory } from "../../../src/platform/memory/account.ts";
-import { durable, left, nothingMore, subscribed, takenAll } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  left,
+  nothingMore,
+  subscribed,
+  takenAll,
+} from "../../support/clients.ts";
 import { House, overBoth, text } from "../../support/house.ts";
 import { publishNumbered } from "../../support/numbered.ts";
 
@@ -10,8 +17,7 @@ const MIB = 1024 * 1024;
 const PICTURE = 50_000;
 
 async function absent(house: House, id: string, filter = id): Promise<void> {
-  const { client } = await durable(house, id);
-  await subscribed(client, filter);
+  const client = await durableOn(house, id, filter);
   await left(client);
   await house.away(id);
 }

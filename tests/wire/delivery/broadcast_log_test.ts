@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   storedFirst,
   subscribed,
   taken,
@@ -17,8 +19,7 @@ overBoth(
   "after a kill unacknowledged messages go again under their identifiers, stored or not",
   {},
   async (house) => {
-    const { client } = await durable(house, "a");
-    await subscribed(client, "t/#", 2);
+    const client = await durableOn(house, "a", "t/#", { qos: 2 });
     using writer = await house.client({ clientId: "w" });
     await published(writer, "t/x", "stored");
     const stored = await client.expectPublish("t/x", "stored");
@@ -62,10 +63,8 @@ overBoth(
     limits: "max_message_size: 64KiB\nsession_queue_bytes: 4MiB",
   },
   async (house) => {
-    const { client: connected } = await durable(house, "c", { properties: { receiveMaximum: 1 } });
-    await subscribed(connected, "t/#");
-    const { client: away } = await durable(house, "a");
-    await subscribed(away, "t/#");
+    const connected = await durableOn(house, "c", "t/#", { properties: { receiveMaximum: 1 } });
+    const away = await durableOn(house, "a", "t/#");
     away.close();
     await house.away("a");
     using writer = await house.client({ clientId: "w" });
@@ -107,11 +106,9 @@ overBoth(
   async (
     house,
   ) => {
-    const { client } = await durable(house, "a");
-    await subscribed(client, "t/#");
+    const client = await durableOn(house, "a", "t/#");
     await storedFirst(house, "t/#");
-    using live = await house.client({ clientId: "l" });
-    await subscribed(live, "t/#");
+    using live = await readerOn(house, "l", "t/#");
     using writer = await house.client({ clientId: "w" });
     house.faults.refuse("submit", "full", 1);
     await published(writer, "t/x", "lost to the durable ones");
@@ -124,8 +121,7 @@ overBoth(
     // A retained one is refused for its own room only.
     house.faults.refuse("submit", "full", 1);
     await published(writer, "t/r", "retained", { retain: true });
-    using later = await house.client({ clientId: "x" });
-    await subscribed(later, "t/r");
+    using later = await readerOn(house, "x", "t/r");
     await taken(later, "t/r", "retained");
     await nothingMore(client);
     house.faults.refuse("submit", "full", 2);
@@ -143,8 +139,7 @@ overBoth(
   {},
   async (house, provider) => {
     for (const filter of ["t", "$share/g/t"]) {
-      const { client } = await durable(house, "reader");
-      await subscribed(client, filter);
+      const client = await durableOn(house, "reader", filter);
       using writer = await house.client({ clientId: "writer" });
       const gate = house.faults.hold("submit");
       await writer.publish({ topic: "t", payload: "x", qos: 1, packetId: 1 });

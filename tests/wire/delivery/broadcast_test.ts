@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   storedFirst,
   stuffed,
   subscribed,
@@ -61,8 +63,7 @@ rules(
 
     "nobody owes a message to a session that ended while it was stored": async (house) => {
       const id = "d8.13e";
-      const { client } = await durable(house, id);
-      await subscribed(client, `${id}/#`);
+      const client = await durableOn(house, id, `${id}/#`);
       using writer = await house.client({ clientId: `${id}w` });
       const gate = house.faults.hold("submit");
       await writer.publish({ topic: `${id}/x`, payload: "late", qos: 1, packetId: 1 });
@@ -81,8 +82,7 @@ rules(
     ) => {
       const clients: WireClient[] = [];
       for (const id of ["d8.5a", "d8.5b", "d8.5c"]) {
-        const { client } = await durable(house, id);
-        await subscribed(client, "d8.5/#");
+        const client = await durableOn(house, id, "d8.5/#");
         clients.push(client);
       }
       using writer = await house.client({ clientId: "d8.5w" });
@@ -99,8 +99,7 @@ rules(
     },
 
     "a later subscription does not reach back": async (house) => {
-      const { client } = await durable(house, "d8.5d");
-      await subscribed(client, "d8.5d/a");
+      const client = await durableOn(house, "d8.5d", "d8.5d/a");
       client.close();
       await house.away("d8.5d");
       using writer = await house.client({ clientId: "d8.5dw" });
@@ -115,8 +114,7 @@ rules(
 
     "PUBACK waits for the log's write, and for no session": async (house, provider) => {
       if (provider === "memory") return;
-      const { client } = await durable(house, "d8.6");
-      await subscribed(client, "d8.6/#");
+      const client = await durableOn(house, "d8.6", "d8.6/#");
       await storedFirst(house, "d8.6/#");
       using writer = await house.client({ clientId: "d8.6w" });
       const change = house.faults.hold("sessions.change");
@@ -136,8 +134,7 @@ rules(
         provider,
       ) => {
         if (provider === "memory") return;
-        const { client } = await durable(house, "d8.8");
-        await subscribed(client, "d8.8/#");
+        const client = await durableOn(house, "d8.8", "d8.8/#");
         using writer = await house.client({ clientId: "d8.8w" });
         const rows = () =>
           house.rows("SELECT packet, offset FROM session_inflight WHERE client = 'd8.8'").length;
@@ -180,8 +177,7 @@ rules(
       async (
         house,
       ) => {
-        const { client } = await durable(house, "d8.10");
-        await subscribed(client, "d8.10/#", 2);
+        const client = await durableOn(house, "d8.10", "d8.10/#", { qos: 2 });
         using writer = await house.client({ clientId: "d8.10w" });
         await publishedTwice(writer, "d8.10/x", "p");
         const { packetId } = await client.expectPublish("d8.10/x", "p");
@@ -199,8 +195,7 @@ rules(
         await again.pubcomp(packetId);
         await nothingMore(again);
         again.close();
-        const { client: old } = await durable(house, "d8.10o", { level: 4 });
-        await subscribed(old, "d8.10o/#", 2);
+        const old = await durableOn(house, "d8.10o", "d8.10o/#", { qos: 2, level: 4 });
         await publishedTwice(writer, "d8.10o/x", "p");
         const sent = await old.expectPublish();
         house.faults.refuse("sessions.change", "failed", 1);
@@ -212,8 +207,7 @@ rules(
       async (
         house,
       ) => {
-        const { client } = await durable(house, "order");
-        await subscribed(client, "order/#", 2);
+        const client = await durableOn(house, "order", "order/#", { qos: 2 });
         using writer = await house.client({ clientId: "order-w" });
         const ids: number[] = [];
         for (let i = 0; i < 7; i++) {
@@ -248,8 +242,7 @@ rules(
       },
 
     "a QoS 2 identifier is stored before its PUBLISH is sent": async (house) => {
-      const { client } = await durable(house, "p6");
-      await subscribed(client, "p6/#", 2);
+      const client = await durableOn(house, "p6", "p6/#", { qos: 2 });
       using writer = await house.client({ clientId: "p6w" });
       const gate = house.faults.hold("sessions.change");
       await publishedTwice(writer, "p6/x", "two");
@@ -308,8 +301,7 @@ rules(
       const before = house.counters.deliveriesExpired;
       const ids = ["d4.13a", "d4.13b"];
       for (const id of ids) {
-        const { client } = await durable(house, id);
-        await subscribed(client, "d4.13/#");
+        const client = await durableOn(house, id, "d4.13/#");
         client.close();
         await house.away(id);
       }
@@ -333,12 +325,10 @@ rules(
       async (
         house,
       ) => {
-        const { client: away } = await durable(house, "d8.14");
-        await subscribed(away, "d8.14/#");
+        const away = await durableOn(house, "d8.14", "d8.14/#");
         away.close();
         await house.away("d8.14");
-        const { client: other } = await durable(house, "d8.14o");
-        await subscribed(other, "d8.14/#");
+        const other = await durableOn(house, "d8.14o", "d8.14/#");
         using writer = await house.client({ clientId: "d8.14w" });
         const before = house.counters.sessionDeliveriesDropped.get("session_queue_full");
         const COUNT = 400;
@@ -362,8 +352,7 @@ rules(
       async (
         house,
       ) => {
-        const { client: away } = await durable(house, "d8.14t");
-        await subscribed(away, "f");
+        const away = await durableOn(house, "d8.14t", "f");
         away.close();
         await house.away("d8.14t");
         using writer = await house.client({ clientId: "d8.14tw" });
@@ -409,8 +398,7 @@ rules(
     "a socket that takes nothing for write_timeout is disconnected, whatever the QoS": async (
       house,
     ) => {
-      using deaf = await house.client({ clientId: "d8.3" });
-      await subscribed(deaf, "d8.3/#", 0);
+      using _deaf = await readerOn(house, "d8.3", "d8.3/#", 0);
       using writer = await house.client({ clientId: "d8.3w" });
       await stuffed(house, "d8.3", writer, "d8.3/x");
       await house.time.pass(4_000);
@@ -437,8 +425,7 @@ rules(
     "MQTT-4.6.0-5 what is stored first is not overtaken by its client's next publish": async (
       house,
     ) => {
-      using reader = await house.client({ clientId: "order" });
-      await subscribed(reader, "order/x", 0);
+      using reader = await readerOn(house, "order", "order/x", 0);
       using writer = await house.client({ clientId: "orderw" });
       const gate = house.faults.hold("submit");
       await published(writer, "order/x", "1", { qos: 0, retain: true });

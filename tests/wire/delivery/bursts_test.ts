@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   stuffed,
@@ -23,10 +24,8 @@ async function burst(house: House, topic: string, count: number, qos = 1): Promi
   await nothingMore(writer);
 }
 
-async function reader(house: House, filter: string, expiry = 0, id = filter): Promise<WireClient> {
-  const { client } = await durable(house, id, { expiry, keepAlive: 0 });
-  await subscribed(client, filter);
-  return client;
+function reader(house: House, filter: string, expiry = 0, id = filter): Promise<WireClient> {
+  return durableOn(house, id, filter, { expiry, keepAlive: 0 });
 }
 
 function dropped({ counters }: House): number {

@@ -5,11 +5,11 @@ import {
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { type House, property, rules, text } from "../../support/house.ts";
-import type { WireClient } from "../../support/wire.ts";
+import { property, rules, text } from "../../support/house.ts";
 
 const CHANNELS = `
 log:
@@ -28,18 +28,6 @@ jobs:
     max_attempts: 1
 `;
 
-/** A client that reads `filter`, and its first delivery. */
-async function reading(
-  house: House,
-  clientId: string,
-  filter: string,
-  qos = 1,
-): Promise<WireClient> {
-  const client = await house.client({ clientId });
-  await subscribed(client, filter, qos);
-  return client;
-}
-
 rules(
   "what a delivery carries",
   { channels: CHANNELS },
@@ -50,7 +38,7 @@ rules(
       for (const topic of ["log/d4.1", "values/d4.1"]) await published(writer, topic, "p");
       await house.time.pass(5_000);
       for (const topic of ["log/d4.1", "values/d4.1"]) {
-        using reader = await reading(house, "d4.1r", topic);
+        using reader = await readerOn(house, "d4.1r", topic);
         assert.deepEqual(property(await taken(reader, topic), "saguin-timestamp"), [received]);
       }
     },
@@ -67,7 +55,7 @@ rules(
         await house.time.leap(4_000);
         for (const [left, wait] of [[6, 20_000], [undefined, 0]] as const) {
           for (const topic of ["log/d4.2", "values/d4.2"]) {
-            using reader = await reading(house, "d4.2r", topic);
+            using reader = await readerOn(house, "d4.2r", topic);
             const got = await taken(reader, topic, "p");
             assert.equal(got.properties.messageExpiry, left);
             assert.deepEqual(property(got, "saguin-expires"), [String(now + 10_000)]);
@@ -79,7 +67,7 @@ rules(
     "no expiry and no Subscription Identifier that nobody set": async (house) => {
       using writer = await house.client({ clientId: "d4.3w" });
       for (const topic of ["log/d4.3", "values/d4.3", "plain/d4.3"]) {
-        using reader = await reading(house, "d4.3r", topic);
+        using reader = await readerOn(house, "d4.3r", topic);
         await published(writer, topic, "p");
         const { properties } = await taken(reader, topic);
         assert.equal(properties.messageExpiry, undefined);
@@ -93,14 +81,14 @@ rules(
       await published(writer, "log/d4.4", "p");
       await published(writer, "values/d4.4", "p");
       await published(writer, "plain/d4.4", "p", { retain: true });
-      using several = await reading(house, "d4.4s", "+/d4.4");
+      using several = await readerOn(house, "d4.4s", "+/d4.4");
       const names: Record<string, string[]> = {};
       for (let i = 0; i < 3; i++) {
         const got = await taken(several);
         names[got.topic] = property(got, "saguin-channel");
       }
       assert.deepEqual(names, { "log/d4.4": ["log"], "values/d4.4": ["values"], "plain/d4.4": [] });
-      using one = await reading(house, "d4.4o", "log/#");
+      using one = await readerOn(house, "d4.4o", "log/#");
       for (;;) {
         const got = await taken(one);
         assert.deepEqual(property(got, "saguin-channel"), []);
@@ -113,8 +101,7 @@ rules(
     "a dead letter may carry its own channel's name beside its queue's": async (house) => {
       using writer = await house.client({ clientId: "d4.5w" });
       await published(writer, "jobs/d4.5", "p");
-      using worker = await house.client({ clientId: "d4.5k" });
-      await subscribed(worker, "$saguin/queue/jobs");
+      using worker = await readerOn(house, "d4.5k", "$saguin/queue/jobs");
       await house.time.pass(200);
       const offer = await taken(worker, "jobs/d4.5");
       await worker.publish({
@@ -125,11 +112,11 @@ rules(
         properties: { correlationData: offer.properties.correlationData },
       });
       await worker.expectPuback(9);
-      using reader = await reading(house, "d4.5r", "jobs/__dlq/#");
+      using reader = await readerOn(house, "d4.5r", "jobs/__dlq/#");
       const deadLetter = await taken(reader, "jobs/__dlq/d4.5");
       assert.deepEqual(property(deadLetter, "saguin-channel"), []);
       assert.deepEqual(property(deadLetter, "saguin-dlq-channel"), ["jobs"]);
-      using all = await reading(house, "d4.5a", "+/+/d4.5");
+      using all = await readerOn(house, "d4.5a", "+/+/d4.5");
       const again = await taken(all, "jobs/__dlq/d4.5");
       assert.deepEqual(property(again, "saguin-channel"), ["jobs__dlq"]);
       assert.deepEqual(property(again, "saguin-dlq-channel"), ["jobs"]);
@@ -178,8 +165,7 @@ rules(
             contentType: "t",
           },
         });
-        using worker = await house.client({ clientId: "d4.7k" });
-        await subscribed(worker, "$saguin/queue/jobs");
+        using worker = await readerOn(house, "d4.7k", "$saguin/queue/jobs");
         await house.time.pass(200);
         const offer = await taken(worker, "jobs/d4.7");
         assert.equal(offer.properties.responseTopic, "$saguin/queue/jobs/response");
@@ -193,7 +179,7 @@ rules(
           properties: { correlationData: offer.properties.correlationData },
         });
         await worker.expectPuback(9);
-        using reader = await reading(house, "d4.7r", "jobs/__dlq/d4.7");
+        using reader = await readerOn(house, "d4.7r", "jobs/__dlq/d4.7");
         const deadLetter = await taken(reader);
         assert.equal(deadLetter.properties.responseTopic, "mine");
         assert.deepEqual([...deadLetter.properties.correlationData!], [1, 2]);
@@ -250,8 +236,7 @@ rules(
       using writer = await house.client({ clientId: "d4.11w" });
       await published(writer, "jobs/d4.11", "p", { properties: { messageExpiry: 5 } });
       await house.time.leap(10_000);
-      using worker = await house.client({ clientId: "d4.11k" });
-      await subscribed(worker, "$saguin/queue/jobs");
+      using worker = await readerOn(house, "d4.11k", "$saguin/queue/jobs");
       await house.time.pass(200);
       const offer = await taken(worker, "jobs/d4.11");
       assert.equal(offer.properties.messageExpiry, undefined);

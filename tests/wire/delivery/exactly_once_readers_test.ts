@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import {
   durable,
+  durableOn,
   nothingMore,
   pinged,
   published,
@@ -198,8 +199,7 @@ overBoth(
 );
 
 overBoth("a reader at QoS 1 stores no in-flight rows", CONFIG, async (house) => {
-  const { client } = await durable(house, "reader");
-  await subscribed(client, "events/#", 1);
+  const client = await durableOn(house, "reader", "events/#");
   await subscribed(client, "values/#", 1);
   await write(house, "events/x", "1", "2");
   await write(house, "values/x", "3");

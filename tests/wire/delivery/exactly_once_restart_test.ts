@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
+  held,
   nothingMore,
   published,
   publishedTwice,
@@ -11,7 +13,6 @@ import {
 } from "../../support/clients.ts";
 import { type House, overBoth, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
-import { WireClient } from "../../support/wire.ts";
 
 const RESTARTS = {
   channels: `
@@ -31,12 +32,6 @@ small:
 `,
   broker: "qos2:\n  max_inflight_per_client: 3\n  expires_after: 1m",
 };
-
-/** Publishes at QoS 2 up to PUBREC. */
-async function held(client: WireClient, topic: string, payload: string, packetId = 1) {
-  await client.publish({ topic, payload, qos: 2, packetId });
-  await client.expectPubrec(packetId);
-}
 
 /** The same check on a broker that was killed and on one that was stopped. */
 async function afterwards(house: House, check: (next: House) => Promise<void>): Promise<void> {
@@ -58,8 +53,7 @@ overBoth(
     const { client } = await durable(house, "a");
     await held(client, "log/x", "channel", 1);
     await held(client, "plain/x", "broadcast", 2);
-    const { client: kept } = await durable(house, "k");
-    await subscribed(kept, "plain/x", 2);
+    await durableOn(house, "k", "plain/x", { qos: 2 });
     await afterwards(house, async (next) => {
       const { client, present } = await durable(next, "a");
       assert.equal(present, true);
@@ -136,8 +130,7 @@ overBoth(
   async (
     house,
   ) => {
-    const { client: kept } = await durable(house, "k");
-    await subscribed(kept, "plain/#", 2);
+    const kept = await durableOn(house, "k", "plain/#", { qos: 2 });
     using writer = await house.client({ clientId: "w" });
     const change = house.faults.hold("sessions.change");
     await publishedTwice(writer, "plain/x", "exactly");

@@ -2,17 +2,18 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
+  held,
   nothingMore,
   published,
   publishedTwice,
-  subscribed,
+  readerOn,
   taken,
 } from "../../support/clients.ts";
 import { overBoth, property, rules } from "../../support/house.ts";
 import { encodePingreq, encodePubrel } from "../../support/mqtt_bytes.ts";
 import { join } from "../../support/mqtt_pieces.ts";
 import { until } from "../../support/wait.ts";
-import { WireClient } from "../../support/wire.ts";
 
 const CHANNELS = `
 log:
@@ -31,19 +32,12 @@ small:
 `;
 const QOS2 = "qos2:\n  max_inflight_per_client: 3\n  expires_after: 1m";
 
-/** Publishes at QoS 2 up to PUBREC. */
-async function held(client: WireClient, topic: string, payload: string, packetId = 1) {
-  await client.publish({ topic, payload, qos: 2, packetId });
-  await client.expectPubrec(packetId);
-}
-
 rules(
   "exactly once",
   { channels: CHANNELS, broker: QOS2 },
   {
     "D5.1 the record is written at PUBREL, and nobody sees it before": async (house) => {
-      using reader = await house.client({ clientId: "d5.1r" });
-      await subscribed(reader, "log/d5.1", 2);
+      using reader = await readerOn(house, "d5.1r", "log/d5.1", 2);
       using writer = await house.client({ clientId: "d5.1w" });
       await held(writer, "log/d5.1", "held");
       await published(writer, "log/d5.1", "passes it", { packetId: 9 });
@@ -58,8 +52,7 @@ rules(
     },
 
     "a repeated PUBLISH is answered again and held once": async (house) => {
-      using reader = await house.client({ clientId: "d5.9r" });
-      await subscribed(reader, "log/d5.9");
+      using reader = await readerOn(house, "d5.9r", "log/d5.9");
       using writer = await house.client({ clientId: "d5.9w" });
       await held(writer, "log/d5.9", "once");
       await writer.publish({ topic: "log/d5.9", payload: "once", qos: 2, packetId: 1, dup: true });
@@ -84,8 +77,7 @@ rules(
       for (let i = 0; i < 3; i++) await writer.expectPubrec(1);
       await writer.pubrel(1);
       await writer.expectPubcomp(1);
-      using reader = await house.client({ clientId: "d5.9br" });
-      await subscribed(reader, "log/d5.9b");
+      using reader = await readerOn(house, "d5.9br", "log/d5.9b");
       await taken(reader, "log/d5.9b", "once");
       await nothingMore(reader);
     },
@@ -169,8 +161,7 @@ rules(
         gate.open();
         await client.expectPubcomp(1);
         await old.expectClose(0x8e);
-        using reader = await house.client({ clientId: "d5.6r" });
-        await subscribed(reader, "log/d5.6");
+        using reader = await readerOn(house, "d5.6r", "log/d5.6");
         await taken(reader, "log/d5.6", "once");
         await nothingMore(reader);
         client.close();
@@ -208,12 +199,9 @@ rules(
     },
 
     "subscribers of every kind see it at release": async (house) => {
-      using live = await house.client({ clientId: "d5.13l" });
-      await subscribed(live, "plain/d5.13", 2);
-      const { client: kept } = await durable(house, "d5.13k");
-      await subscribed(kept, "plain/d5.13", 2);
-      using member = await house.client({ clientId: "d5.13m" });
-      await subscribed(member, "$share/g/+/d5.13", 2);
+      using live = await readerOn(house, "d5.13l", "plain/d5.13", 2);
+      const kept = await durableOn(house, "d5.13k", "plain/d5.13", { qos: 2 });
+      using member = await readerOn(house, "d5.13m", "$share/g/+/d5.13", 2);
       using writer = await house.client({ clientId: "d5.13w" });
       await held(writer, "plain/d5.13", "b", 1);
       await held(writer, "log/d5.13", "c", 2);
@@ -244,14 +232,12 @@ rules(
       using writer = await house.client({ clientId: "d5.14w" });
       await writer.publish({ topic: "plain/d5.14", payload: "r", qos: 2, retain: true });
       await writer.expectPubrec(1);
-      using early = await house.client({ clientId: "d5.14e" });
-      await subscribed(early, "plain/d5.14");
+      using early = await readerOn(house, "d5.14e", "plain/d5.14");
       await nothingMore(early);
       await writer.pubrel(1);
       await writer.expectPubcomp(1);
       await taken(early, "plain/d5.14", "r");
-      using late = await house.client({ clientId: "d5.14l" });
-      await subscribed(late, "plain/d5.14");
+      using late = await readerOn(house, "d5.14l", "plain/d5.14");
       assert.equal((await taken(late, "plain/d5.14", "r")).retain, true);
     },
 
@@ -267,8 +253,7 @@ rules(
       const before = house.counters.qos2Abandoned;
       await house.time.leap(10_000);
       await until("the session to end", () => house.counters.qos2Abandoned === before + 1);
-      using late = await house.client({ clientId: "d5.14bl" });
-      await subscribed(late, "plain/d5.14b");
+      using late = await readerOn(house, "d5.14bl", "plain/d5.14b");
       await house.settled();
       await nothingMore(late);
     },
@@ -287,16 +272,14 @@ rules(
     },
 
     "D5.7 latest and queue channels take a release where its PUBLISH placed it": async (house) => {
-      using reader = await house.client({ clientId: "d5.7r" });
-      await subscribed(reader, "values/d5.7");
+      using reader = await readerOn(house, "d5.7r", "values/d5.7");
       using writer = await house.client({ clientId: "d5.7w" });
       await publishedTwice(writer, "values/d5.7", "v");
       await taken(reader, "values/d5.7", "v");
       await publishedTwice(writer, "values/d5.7", "");
       await taken(reader, "values/d5.7", "");
       await publishedTwice(writer, "jobs/d5.7", "j");
-      using worker = await house.client({ clientId: "d5.7k" });
-      await subscribed(worker, "$saguin/queue/jobs");
+      using worker = await readerOn(house, "d5.7k", "$saguin/queue/jobs");
       await house.time.pass(200);
       await taken(worker, "jobs/d5.7", "j");
     },
@@ -348,8 +331,7 @@ rules(
     },
 
     "06 2.8 a request to a control topic is carried out once at QoS 2": async (house) => {
-      const { client } = await durable(house, "control2");
-      await subscribed(client, "$saguin/consumer/log/seek/reply");
+      const client = await durableOn(house, "control2", "$saguin/consumer/log/seek/reply");
       const seek = { topic: "$saguin/consumer/log/seek", payload: "-1", qos: 2, packetId: 7 };
       await client.publish(seek);
       await client.expectPublish("$saguin/consumer/log/seek/reply");
@@ -391,8 +373,7 @@ overBoth(
   "a Will at QoS 2 is written at once, without a hold",
   { channels: CHANNELS },
   async (house) => {
-    using reader = await house.client({ clientId: "r" });
-    await subscribed(reader, "log/will", 2);
+    using reader = await readerOn(house, "r", "log/will", 2);
     const armed = await house.client({
       clientId: "w",
       will: { topic: "log/will", payload: "gone", qos: 2 },

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { subscribed } from "../../support/clients.ts";
 import { openDatabase } from "../../support/database.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -24,11 +25,7 @@ Deno.test("a start moves thousands of expired jobs after it is ready, in order, 
   broker.lines.length = 0;
   await broker.startAgain();
   using worker = await WireClient.connected(broker.port, { clientId: "worker" });
-  await worker.subscribe({
-    packetId: 1,
-    subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }],
-  });
-  await worker.expectSuback(1, [1]);
+  await subscribed(worker, "$saguin/queue/jobs");
   assert.equal((await worker.expect("publish")).topic, `jobs/${JOBS + 1}`);
 
   using database = openDatabase(broker.database);

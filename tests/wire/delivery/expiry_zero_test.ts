@@ -6,7 +6,7 @@ import {
   nothingMore,
   published,
   publishedTwice,
-  subscribed,
+  readerOn,
   taken,
 } from "../../support/clients.ts";
 import { gets, member } from "../../support/groups.ts";
@@ -92,8 +92,7 @@ rules(
       assert.equal((await taken(present, "plain/r", "now")).properties.messageExpiry, 0);
       writer.close();
       await taken(present, "plain/r", "gone");
-      using later = await house.client({ clientId: "later" });
-      await subscribed(later, "plain/r");
+      using later = await readerOn(house, "later", "plain/r");
       await nothingMore(later);
     },
 

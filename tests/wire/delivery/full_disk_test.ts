@@ -5,9 +5,12 @@ import { acl } from "../../auth/support.ts";
 import {
   connecting,
   durable,
+  durableOn,
+  held,
   left,
   nothingMore,
   published,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -22,8 +25,7 @@ overBoth(
   "D8.20 a full disk refuses what a session or a group is owed, whether it is away or not",
   { channels: "state: {type: latest}" },
   async (house, provider) => {
-    const { client: away } = await durable(house, "away");
-    await subscribed(away, "away/#");
+    const away = await durableOn(house, "away", "away/#");
     await left(away);
     const { client: here } = await durable(house, "here");
     for (const filter of ["here/#", "$share/g/group/#", "$share/g/state/#"]) {
@@ -46,11 +48,9 @@ overBoth(
 );
 
 overBoth("D8.20 a QoS 2 publish stays held while the disk is full", REFUSING, async (house) => {
-  const { client: reader } = await durable(house, "reader");
-  await subscribed(reader, "t", 2);
+  const reader = await durableOn(house, "reader", "t", { qos: 2 });
   const { client: writer } = await durable(house, "w");
-  await writer.publish({ topic: "t", payload: "once", qos: 2, packetId: 1 });
-  await writer.expectPubrec(1);
+  await held(writer, "t", "once", 1);
   house.faults.refuse("release", "disk", 1);
   await writer.pubrel(1);
   await writer.expectClose(0x97);
@@ -63,8 +63,7 @@ overBoth("D8.20 a QoS 2 publish stays held while the disk is full", REFUSING, as
 });
 
 overBoth("D8.20 a Will that a session is owed waits for room on the disk", {}, async (house) => {
-  const { client: reader } = await durable(house, "reader");
-  await subscribed(reader, "gone");
+  const reader = await durableOn(house, "reader", "gone");
   const will = { topic: "gone", payload: "device", qos: 1 } as const;
   const device = await house.client({ clientId: "device", will });
   house.faults.refuse("submit", "disk");
@@ -78,10 +77,8 @@ overBoth("D8.20 a Will that a session is owed waits for room on the disk", {}, a
 });
 
 overBoth("D8.21 a retained QoS 0 publish that cannot be stored is delivered", {}, async (house) => {
-  using reader = await house.client({ clientId: "r" });
-  await subscribed(reader, "t", 0);
-  using member = await house.client({ clientId: "m" });
-  await subscribed(member, "$share/g/t", 0);
+  using reader = await readerOn(house, "r", "t", 0);
+  using member = await readerOn(house, "m", "$share/g/t", 0);
   using writer = await house.client({ clientId: "w" });
   for (const kind of ["disk", "failed"] as const) {
     house.faults.refuse("submit", kind, 1);
@@ -111,8 +108,7 @@ overBoth(
   "a stored session is resumed and drained on a full disk",
   {},
   async (house, provider) => {
-    const { client } = await durable(house, "a");
-    await subscribed(client, "t");
+    const client = await durableOn(house, "a", "t");
     await left(client);
     await house.away("a");
     using writer = await house.client({ clientId: "w" });
@@ -157,8 +153,7 @@ overBoth("a session drains its channels and groups on a full disk", {
   const filters = { "events/a": "events/a", "events/b": "$share/g/events/b", t: "$share/g/t" };
   using writer = await house.client({ clientId: "w" });
   for (const [topic, filter] of Object.entries(filters)) {
-    const { client } = await durable(house, topic);
-    await subscribed(client, filter);
+    const client = await durableOn(house, topic, filter);
     await left(client);
     await house.away(topic);
     for (let i = 0; i < 10; i++) await published(writer, topic, `${i}`);
@@ -184,8 +179,7 @@ async function refusedRelease(house: House): Promise<void> {
 
 async function holdOnFullDisk(house: House): Promise<void> {
   using writer = (await durable(house, "w")).client;
-  await writer.publish({ topic: "t", payload: "once", qos: 2, packetId: 1 });
-  await writer.expectPubrec(1);
+  await held(writer, "t", "once", 1);
   house.faults.refuse("release", "disk");
 }
 
@@ -259,8 +253,7 @@ for (const channel of ["state", "events"]) {
     `D8.21 a burst of unstored publishes on ${channel} arrives whole`,
     CHANNELS,
     async (house) => {
-      using reader = await house.client({ clientId: "r" });
-      await subscribed(reader, topic, 0);
+      using reader = await readerOn(house, "r", topic, 0);
       await nothingMore(reader);
       using writer = await house.client({ clientId: "w" });
       const payloads = Array.from({ length: 100 }, (_, i) => `${i} `.padEnd(5_000, "x"));

@@ -1,7 +1,7 @@
 /** A value that is written again, because its copy found the broadcast log full, keeps its place. */
 import assert from "node:assert/strict";
 import { type PublishEntry, StorageFailure } from "../../../src/storage/contract.ts";
-import { durable, left, subscribed, taken } from "../../support/clients.ts";
+import { durableOn, left, readerOn, taken } from "../../support/clients.ts";
 import { type House, rules } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
@@ -16,8 +16,7 @@ let topics = 0;
 function endsOn(last: number, ...steps: Step[]) {
   return async (house: House) => {
     for (const topic of [`plain/${++topics}`, `values/${topics}`]) {
-      const { client: away } = await durable(house, topic);
-      await subscribed(away, `$share/g/${topic}`);
+      const away = await durableOn(house, topic, `$share/g/${topic}`);
       await left(away);
       using writer = await house.client({ clientId: "" });
       const provider = house.providers.get("store")!;
@@ -40,8 +39,7 @@ function endsOn(last: number, ...steps: Step[]) {
       for (const [i, { qos, code }] of steps.filter((step) => typeof step !== "string").entries()) {
         if (qos > 0) await writer.expectPuback(i + 1, code);
       }
-      using reader = await house.client({ clientId: "" });
-      await subscribed(reader, topic);
+      using reader = await readerOn(house, "", topic);
       assert.ok((await taken(reader, topic, `${last}`)).retain);
     }
   };

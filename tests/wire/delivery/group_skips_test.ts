@@ -1,6 +1,6 @@
 /** Records of an append channel that a group skips: those that are too large, and those that are too old. */
 import assert from "node:assert/strict";
-import { durable, left, published, subscribed, taken } from "../../support/clients.ts";
+import { durable, durableOn, left, published, subscribed, taken } from "../../support/clients.ts";
 import { gets, lagOf, member, written } from "../../support/groups.ts";
 import { type House, overBoth, property } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
@@ -13,8 +13,7 @@ const HELD =
 
 async function smallMember(house: House, filter: string, expiry: number, qos = 1) {
   const properties = { maximumPacketSize: 500 };
-  const { client } = await durable(house, "small", { expiry, keepAlive: 0, properties });
-  await subscribed(client, filter, qos);
+  const client = await durableOn(house, "small", filter, { qos, expiry, keepAlive: 0, properties });
   return client;
 }
 

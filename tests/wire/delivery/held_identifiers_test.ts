@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   left,
   nothingMore,
   publishedTwice,
@@ -42,8 +43,7 @@ for (const filter of ["plain", "$share/g/plain"]) {
     limits: "max_message_size: 32KiB\nsession_queue_bytes: 16MiB",
     providerKeys: "max_bytes: 512KiB",
   }, async (house) => {
-    const { client: first } = await durable(house, "a");
-    await subscribed(first, filter, 2);
+    const first = await durableOn(house, "a", filter, { qos: 2 });
     await left(first);
     await house.away("a");
     using writer = await house.client({ clientId: "w" });
@@ -112,8 +112,7 @@ for (
 }
 
 overBoth("D8.52 a resend that has become too large gets its PUBREL", CONFIG, async (house) => {
-  const { client: first } = await durable(house, "a");
-  await subscribed(first, "plain", 2);
+  const first = await durableOn(house, "a", "plain", { qos: 2 });
   using writer = await house.client({ clientId: "w" });
   await publishedTwice(writer, "plain", "x".repeat(1_000));
   const { packetId } = await first.expectPublish("plain");

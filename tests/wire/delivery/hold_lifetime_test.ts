@@ -1,17 +1,12 @@
 /** How long a QoS 2 publish waits for its PUBREL, and what takes its place. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, subscribed, taken } from "../../support/clients.ts";
+import { durable, held, nothingMore, readerOn, taken } from "../../support/clients.ts";
 import { type House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 
 const CONFIG = { snapshots: true, channels: "log: {type: append}" };
 const HOUR_MS = 3_600_000;
-
-async function held(client: WireClient, topic: string, payload: string, packetId = 1) {
-  await client.publish({ topic, payload, qos: 2, packetId });
-  await client.expectPubrec(packetId);
-}
 
 async function released(client: WireClient, packetId = 1) {
   await client.pubrel(packetId);
@@ -22,10 +17,8 @@ async function meter(house: House): Promise<WireClient> {
   return (await durable(house, "meter", { level: 4, keepAlive: 0 })).client;
 }
 
-async function reader(house: House): Promise<WireClient> {
-  const client = await house.client({ clientId: "reader" });
-  await subscribed(client, "+/x");
-  return client;
+function reader(house: House): Promise<WireClient> {
+  return readerOn(house, "reader", "+/x");
 }
 
 function dropped(house: House) {

@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
+  durableOn,
   left,
   nothingMore,
   published,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -46,8 +48,7 @@ overBoth(
   "a subscription to the answers of a seek outlasts a restart",
   { snapshots: true, channels: "log: {type: append}" },
   async (house) => {
-    const { client } = await durable(house, "reader");
-    await subscribed(client, "$saguin/consumer/log/seek/reply");
+    const client = await durableOn(house, "reader", "$saguin/consumer/log/seek/reply");
     await left(client);
     await house.restart();
     const again = await durable(house, "reader");
@@ -60,8 +61,7 @@ overBoth(
   "D8.15 old broadcasts make room for new sessions",
   { providerKeys: "max_bytes: 600KiB", limits: "max_message_size: 16KiB" },
   async (house) => {
-    const { client: away } = await durable(house, "away");
-    await subscribed(away, "t");
+    const away = await durableOn(house, "away", "t");
     await left(away);
     using writer = await house.client();
     for (let i = 0; i < 80; i++) await published(writer, "t", "x".repeat(10_000));
@@ -80,11 +80,9 @@ overBoth(
   "D8.15 a value whose copy for a shared subscription finds no room is stored, and the loss counted",
   { channels: "values: {type: latest}" },
   async (house) => {
-    const { client: member } = await durable(house, "member");
-    await subscribed(member, "$share/g/values/#");
+    const member = await durableOn(house, "member", "$share/g/values/#");
     await left(member);
-    using reader = await house.client({ clientId: "reader" });
-    await subscribed(reader, "values/#");
+    using reader = await readerOn(house, "reader", "values/#");
     using writer = await house.client();
     house.faults.refuse("submit", "full", 1);
     await published(writer, "values/t", "kept");

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -29,8 +31,7 @@ rules(
     "state with RETAIN 1, then changes with 0 and rising offsets": async (house) => {
       using writer = await house.client({ clientId: "d13.1w" });
       for (const payload of ["old", "new"]) await published(writer, "values/d13.1/a", payload);
-      using reader = await house.client({ clientId: "d13.1" });
-      await subscribed(reader, "values/d13.1/#");
+      using reader = await readerOn(house, "d13.1", "values/d13.1/#");
       const state = await taken(reader, "values/d13.1/a", "new");
       assert.equal(state.retain, true);
       await published(writer, "values/d13.1/a", "newer");
@@ -45,13 +46,11 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "d13.2w" });
-      using live = await house.client({ clientId: "d13.2l" });
-      await subscribed(live, "values/d13.2");
+      using live = await readerOn(house, "d13.2l", "values/d13.2");
       await published(writer, "values/d13.2", "v");
       await published(writer, "values/d13.2", "");
       assert.deepEqual((await takenAll(live, 2)).map(text), ["v", ""]);
-      using later = await house.client({ clientId: "d13.2r" });
-      await subscribed(later, "values/d13.2");
+      using later = await readerOn(house, "d13.2r", "values/d13.2");
       await nothingMore(later);
       await later.subscribe({
         subscriptions: [{ filter: "values/d13.2", qos: 1 }],
@@ -83,8 +82,7 @@ rules(
     "a shared subscription gets changes only": async (house) => {
       using writer = await house.client({ clientId: "d13.10w" });
       await published(writer, "values/d13.10", "state");
-      using member = await house.client({ clientId: "d13.10" });
-      await subscribed(member, "$share/g/values/d13.10");
+      using member = await readerOn(house, "d13.10", "$share/g/values/d13.10");
       await nothingMore(member);
       await published(writer, "values/d13.10", "change");
       await published(writer, "values/d13.10", "");
@@ -120,8 +118,7 @@ rules(
     ) => {
       using writer = await house.client({ clientId: "d13.14w" });
       for (const topic of ["a", "b", "c"]) await published(writer, `values/d13.14/${topic}`, "1");
-      const { client } = await durable(house, "d13.14");
-      await subscribed(client, "values/d13.14/#");
+      const client = await durableOn(house, "d13.14", "values/d13.14/#");
       await takenAll(client, 3);
       await client.disconnect();
       await published(writer, "values/d13.14/b", "2");
@@ -152,8 +149,7 @@ rules(
     "a schema and its reference pass through unread": async (house) => {
       using writer = await house.client({ clientId: "d13.26w" });
       await published(writer, "schemas/reading/1", "{not checked");
-      using reader = await house.client({ clientId: "d13.26" });
-      await subscribed(reader, "+/d13.26");
+      using reader = await readerOn(house, "d13.26", "+/d13.26");
       for (const topic of ["log/d13.26", "values/d13.26", "plain/d13.26"]) {
         await published(writer, topic, "garbage", {
           properties: {
@@ -186,8 +182,7 @@ overBoth(
   async (house) => {
     using writer = await house.client({ clientId: "w" });
     for (const topic of ["a", "b"]) await published(writer, `values/${topic}`, "1");
-    const { client } = await durable(house, "k");
-    await subscribed(client, "values/#");
+    const client = await durableOn(house, "k", "values/#");
     await takenAll(client, 2);
     await client.disconnect();
     await using killed = await house.killed();

@@ -1,7 +1,7 @@
 /** `max_session_expiry` applies to the sessions that were stored under a higher one. */
 import assert from "node:assert/strict";
 import { sessionReader } from "../../../src/storage/contract.ts";
-import { durable, left, published, subscribed, taken } from "../../support/clients.ts";
+import { durable, durableOn, left, published, taken } from "../../support/clients.ts";
 import { type House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
@@ -11,8 +11,7 @@ const hasPosition = async (house: House) =>
   await house.providers.get("store")!.append("log").position(sessionReader("old")) !== undefined;
 
 async function leaveSession(house: House): Promise<void> {
-  const { client } = await durable(house, "old", { expiry: 86_400 });
-  await subscribed(client, "log/#");
+  const client = await durableOn(house, "old", "log/#", { expiry: 86_400 });
   await published(client, "log/a", "x");
   await taken(client, "log/a");
   await left(client);

@@ -6,6 +6,7 @@ import {
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -63,8 +64,7 @@ rules(
         will: { topic: "plain/d10.6", payload: "will", properties: { willDelay: 10 } },
       });
       await subscribed(client, "+/d10.6", 1, NO_LOCAL);
-      using other = await house.client({ clientId: "d10.6o" });
-      await subscribed(other, "+/d10.6");
+      using other = await readerOn(house, "d10.6o", "+/d10.6");
       client.close();
       await house.away("d10.6");
       await house.time.pass(10_000);
@@ -93,8 +93,7 @@ rules(
     },
 
     "the publishing client's id is on no wire": async (house) => {
-      using reader = await house.client({ clientId: "d10r" });
-      await subscribed(reader, "log/secret");
+      using reader = await readerOn(house, "d10r", "log/secret");
       using writer = await house.client({ clientId: "d10-secret-name" });
       await published(writer, "log/secret", "x");
       const got = await taken(reader, "log/secret");

@@ -1,6 +1,6 @@
 /** Retention that deletes only records which a reader is not owed. */
 import assert from "node:assert/strict";
-import { durable, left, nothingMore, subscribed, taken } from "../../support/clients.ts";
+import { durable, durableOn, left, nothingMore, subscribed, taken } from "../../support/clients.ts";
 import { gets, member, written } from "../../support/groups.ts";
 import { type House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
@@ -16,8 +16,7 @@ function log(house: House) {
 }
 
 async function away(house: House, clientId: string, filter: string): Promise<void> {
-  const { client } = await durable(house, clientId);
-  await subscribed(client, filter);
+  const client = await durableOn(house, clientId, filter);
   await left(client);
   await house.away(clientId);
 }
@@ -97,8 +96,7 @@ overBoth(
 );
 
 overBoth("D11.26 a session is not owed what it has unsubscribed from", BY_SIZE, async (house) => {
-  const { client } = await durable(house, "pump");
-  await subscribed(client, "log/#");
+  const client = await durableOn(house, "pump", "log/#");
   await subscribed(client, "settings");
   await client.unsubscribe({ filters: ["log/#"] });
   await client.expect("unsuback");

@@ -1,7 +1,15 @@
 /** Records larger than the subscriber's Maximum Packet Size. */
 import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
 
 const BIG = "x".repeat(500);
@@ -18,8 +26,7 @@ rules(
         using writer = await house.client({ clientId: "d7.1w" });
         await published(writer, "log/d7.1", "fits");
         await published(writer, "log/d7.1", BIG);
-        const { client } = await durable(house, "d7.1", { properties: SMALL });
-        await subscribed(client, "log/d7.1");
+        const client = await durableOn(house, "d7.1", "log/d7.1", { properties: SMALL });
         await client.expectPublish("log/d7.1", "fits");
         await client.expectClose(0x95);
         const { client: again } = await durable(house, "d7.1", { properties: SMALL });
@@ -36,8 +43,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "d7.1bw" });
-      const { client } = await durable(house, "d7.1b");
-      await subscribed(client, "log/d7.1b");
+      const client = await durableOn(house, "d7.1b", "log/d7.1b");
       await published(writer, "log/d7.1b", BIG);
       await client.expectPublish("log/d7.1b");
       client.close();
@@ -54,8 +60,7 @@ rules(
     ) => {
       using writer = await house.client({ clientId: "d7.1lw" });
       await published(writer, "values/d7.1", BIG);
-      const { client } = await durable(house, "d7.1l", { properties: SMALL });
-      await subscribed(client, "values/d7.1");
+      const client = await durableOn(house, "d7.1l", "values/d7.1", { properties: SMALL });
       await client.expectClose(0x95);
       const { client: able } = await durable(house, "d7.1l");
       await taken(able, "values/d7.1", BIG);
@@ -99,8 +104,7 @@ rules(
 
     "D7.2 one unacknowledged from a larger connection is let go": async (house) => {
       using writer = await house.client({ clientId: "d7.2bw" });
-      const { client } = await durable(house, "d7.2b");
-      await subscribed(client, "d7.2b");
+      const client = await durableOn(house, "d7.2b", "d7.2b");
       await published(writer, "d7.2b", BIG);
       await client.expectPublish("d7.2b");
       client.close();
@@ -121,8 +125,7 @@ rules(
       await published(writer, "jobs/1", BIG);
       await house.time.pass(200);
       await small.expectClose(0x95);
-      using able = await house.client({ clientId: "d7.3b" });
-      await subscribed(able, "$saguin/queue/jobs");
+      using able = await readerOn(house, "d7.3b", "$saguin/queue/jobs");
       await house.time.pass(400);
       const offer = await taken(able, "jobs/1", BIG);
       assert.deepEqual(property(offer, "saguin-attempt"), ["1"]);
@@ -154,13 +157,11 @@ rules(
 
     "a group with a durable member holds it for one that it fits": async (house) => {
       using writer = await house.client({ clientId: "d7.4dw" });
-      const { client: small } = await durable(house, "d7.4da", { properties: SMALL });
-      await subscribed(small, "$share/g/d7.4d/#");
+      const small = await durableOn(house, "d7.4da", "$share/g/d7.4d/#", { properties: SMALL });
       await published(writer, "d7.4d/x", BIG);
       await published(writer, "d7.4d/x", "behind it");
       await nothingMore(small);
-      using able = await house.client({ clientId: "d7.4db" });
-      await subscribed(able, "$share/g/d7.4d/#");
+      using able = await readerOn(house, "d7.4db", "$share/g/d7.4d/#");
       await taken(able, "d7.4d/x", BIG);
       const [next] = await Promise.race([
         small.next().then((packet) => [packet]),

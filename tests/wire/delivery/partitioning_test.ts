@@ -1,6 +1,13 @@
 /** Slices that clients declare. The hash itself: tests/topics. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, takenAll } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  nothingMore,
+  published,
+  subscribed,
+  takenAll,
+} from "../../support/clients.ts";
 import { type House, overBoth, rules, text } from "../../support/house.ts";
 import type { Pair } from "../../support/mqtt_bytes.ts";
 import type { WireClient } from "../../support/wire.ts";
@@ -260,8 +267,7 @@ overBoth(
       assert.equal(present, true);
       assert.deepEqual((await takenAll(again, mine.length)).map(text).sort(), [...mine].sort());
       await nothingMore(again);
-      const { client: clean } = await durable(next, "a", { cleanStart: true });
-      await subscribed(clean, "log/x/#");
+      const clean = await durableOn(next, "a", "log/x/#", { cleanStart: true });
       assert.equal((await takenAll(clean, 10)).length, 10);
       again.close();
       clean.close();

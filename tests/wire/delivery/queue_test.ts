@@ -1,6 +1,15 @@
 /** Queues, as workers see them. */
 import assert from "node:assert/strict";
-import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  left,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import type { Pair } from "../../support/mqtt_bytes.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
@@ -28,10 +37,8 @@ log:
   filter: log/#
 `;
 
-async function worker(house: House, clientId: string, queue = "jobs"): Promise<WireClient> {
-  const client = await house.client({ clientId });
-  await subscribed(client, `$saguin/queue/${queue}`);
-  return client;
+function worker(house: House, clientId: string, queue = "jobs"): Promise<WireClient> {
+  return readerOn(house, clientId, `$saguin/queue/${queue}`);
 }
 
 let packetId = 100;
@@ -228,8 +235,7 @@ rules(
       await house.time.pass(200);
       await answer(client, await taken(client), "return");
       await client.expectPuback(packetId);
-      using reader = await house.client({ clientId: "d14.27r" });
-      await subscribed(reader, "once/+/__dlq");
+      using reader = await readerOn(house, "d14.27r", "once/+/__dlq");
       const deadLetter = await taken(reader, "once/x/__dlq", "work");
       assert.deepEqual(property(deadLetter, "saguin-id"), ["the-job"]);
       assert.deepEqual(property(deadLetter, "saguin-dlq-attempts"), ["1"]);
@@ -254,8 +260,7 @@ rules(
         house,
       ) => {
         using writer = await house.client({ clientId: "d6.24w" });
-        const { client } = await durable(house, "d6.24");
-        await subscribed(client, "$saguin/queue/jobs");
+        const client = await durableOn(house, "d6.24", "$saguin/queue/jobs");
         await published(writer, "jobs/d6.24", "work");
         await house.time.pass(200);
         const offer = await client.expectPublish("jobs/d6.24");
@@ -327,8 +332,7 @@ overBoth(
     using writer = await house.client({ clientId: "w" });
     await published(writer, "once/1", "to the dead letters");
     await published(writer, "jobs/1", "returned");
-    const { client: reader } = await durable(house, "r");
-    await subscribed(reader, "log/#");
+    const reader = await durableOn(house, "r", "log/#");
     using once = await worker(house, "a", "once");
     using client = await worker(house, "b");
     for (let i = 0; i < 400; i++) {

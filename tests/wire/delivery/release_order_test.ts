@@ -1,7 +1,7 @@
 /** The order of one client's QoS 2 publishes, whose releases come one behind the other (MQTT 5 4.6). */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
-import { subscribed, takenAll } from "../../support/clients.ts";
+import { readerOn, subscribed, takenAll } from "../../support/clients.ts";
 import { overBoth, text } from "../../support/house.ts";
 import { encodePublish, encodePubrel, join } from "../../support/mqtt_bytes.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -14,8 +14,7 @@ overBoth(
   "broadcasts of one client, retained values among them, stand in the order of its PUBRELs",
   { broker: `qos2:\n  max_inflight_per_client: ${WINDOW}` },
   async (house) => {
-    using reader = await house.client({ clientId: "reader" });
-    await subscribed(reader, topic, 0);
+    using reader = await readerOn(house, "reader", topic, 0);
     using writer = await house.client({ clientId: "writer" });
     const ids = Array.from({ length: WINDOW }, (_, i) => i + 1);
     const sent: string[] = [];
@@ -32,8 +31,7 @@ overBoth(
       for (let i = 0; i < WINDOW; i++) await writer.expect("pubcomp");
     }
     assert.deepEqual(got, sent);
-    using late = await house.client({ clientId: "late" });
-    await subscribed(late, topic, 0);
+    using late = await readerOn(house, "late", topic, 0);
     assert.equal(text(await late.expect("publish")), sent.at(-1));
   },
 );

@@ -1,7 +1,14 @@
 /** A device that repeats an unanswered publish on the same connection, as ESP-IDF does every second. */
 import assert from "node:assert/strict";
 import { Reason } from "../../../src/broker/refusals/reason.ts";
-import { durable, nothingMore, pinged, subscribed, takenAll } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  nothingMore,
+  pinged,
+  readerOn,
+  takenAll,
+} from "../../support/clients.ts";
 import { House, type HouseOptions, overBoth, text } from "../../support/house.ts";
 import { encodePublish, join, type PublishOptions } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
@@ -31,10 +38,8 @@ async function getsOnly(reader: WireClient, ...payloads: string[]): Promise<void
   await nothingMore(reader);
 }
 
-async function readerOf(house: House, filter: string): Promise<WireClient> {
-  const { client } = await durable(house, `reader of ${filter}`);
-  await subscribed(client, filter);
-  return client;
+function readerOf(house: House, filter: string): Promise<WireClient> {
+  return durableOn(house, `reader of ${filter}`, filter);
 }
 
 for (const level of [4, 5] as const) {
@@ -135,8 +140,7 @@ Deno.test("D5.26 a repeat gets no answer if its original gets none", async () =>
 
 Deno.test("D5.26 a publish that needs no storage is compared by its own bytes while it waits its turn", async () => {
   await using house = await open();
-  using reader = await house.client({ clientId: "reader" });
-  await subscribed(reader, "plain", 0);
+  using reader = await readerOn(house, "reader", "plain", 0);
   using device = await house.client();
   const gate = house.faults.hold("submit");
   const plain = (payload: string, dup: boolean) => ({ ...READING, topic: "plain", payload, dup });
@@ -181,8 +185,7 @@ Deno.test("D5.26 a repeat is recognised if it waits in the socket until its orig
 
 Deno.test("D5.26 the repeats of a client at its rate limit are delivered once, and cost it nothing", async () => {
   await using house = await open({ limits: "publish_rate: 1" });
-  using reader = await house.client({ clientId: "reader" });
-  await subscribed(reader, "plain", 0);
+  using reader = await readerOn(house, "reader", "plain", 0);
   using device = await house.client({ clientId: "device" });
   const [a, b, c] = ["a", "b", "c"].map((payload, i) => {
     return { topic: "plain", payload, qos: 1, packetId: i + 1 };
@@ -200,8 +203,7 @@ Deno.test("D5.26 the repeats of a client at its rate limit are delivered once, a
 
 Deno.test("D5.26 repeats that arrive together with their original are delivered once", async () => {
   await using house = await open();
-  using reader = await house.client({ clientId: "reader" });
-  await subscribed(reader, "plain", 0);
+  using reader = await readerOn(house, "reader", "plain", 0);
   using device = await house.client();
   const first = { ...READING, topic: "plain" };
   await device.send(

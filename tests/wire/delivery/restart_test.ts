@@ -3,9 +3,12 @@ import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
+  durableOn,
+  held,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -28,8 +31,7 @@ async function fill(house: House): Promise<void> {
   await taken(client, "log/x", "read");
   await published(writer, "plain/x", "on the wire");
   await client.expectPublish("plain/x", "on the wire");
-  await client.publish({ topic: "values/held", payload: "held", qos: 2, packetId: 21 });
-  await client.expectPubrec(21);
+  await held(client, "values/held", "held", 21);
   await house.time.pass(200);
   await house.settled();
   client.close();
@@ -75,8 +77,7 @@ async function check(house: House, kept: boolean): Promise<void> {
     kept ? ["held", "read", "retained", "unread", "value"] : [],
   );
   await nothingMore(reader);
-  using worker = await house.client({ clientId: "worker" });
-  await subscribed(worker, "$saguin/queue/jobs");
+  using worker = await readerOn(house, "worker", "$saguin/queue/jobs");
   await house.time.pass(400);
   if (kept) await taken(worker, "jobs/1", "job");
   else await nothingMore(worker);
@@ -133,8 +134,7 @@ overBoth("I14 a memory provider is back at its last graceful stop after a crash"
   using again = await house.client({ clientId: "w" });
   await published(again, "log/x", "after it");
   await house.crash();
-  using reader = await house.client({ clientId: "r" });
-  await subscribed(reader, "log/x");
+  using reader = await readerOn(house, "r", "log/x");
   assert.deepEqual(property(await taken(reader, "log/x", "before the stop"), "saguin-offset"), [
     "1",
   ]);
@@ -149,8 +149,7 @@ overBoth(
   },
   async (house) => {
     const { client } = await durable(house, "a");
-    await client.publish({ topic: "log/x", payload: "held", qos: 2, packetId: 1 });
-    await client.expectPubrec(1);
+    await held(client, "log/x", "held", 1);
     house.change({ channels: "values:\n  type: latest" });
     await house.restart();
     assert.equal(house.counters.qos2Abandoned, 0);
@@ -171,8 +170,7 @@ overBoth(
   async (house) => {
     const { client } = await durable(house, "a");
     await published(client, "log/x", "record");
-    await client.publish({ topic: "log/x", payload: "held", qos: 2, packetId: 1 });
-    await client.expectPubrec(1);
+    await held(client, "log/x", "held", 1);
     house.change({ channels: "values:\n  type: latest" });
     await house.restart(1_000);
     house.change({ channels: CHANNELS });
@@ -195,8 +193,7 @@ overBoth(
     channels: CHANNELS,
   },
   async (house) => {
-    const { client: watcher } = await durable(house, "watcher");
-    await subscribed(watcher, "will");
+    const watcher = await durableOn(house, "watcher", "will");
     using _armed = await house.client({
       clientId: "ephemeral",
       cleanStart: false,

@@ -1,6 +1,13 @@
 /** The moments of the race between retained and live delivery, one at a time. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { overBoth, rules } from "../../support/house.ts";
 
 const AT_ONCE = { qos: 0, retain: true };
@@ -55,8 +62,7 @@ rules(
         house,
       ) => {
         using writer = await house.client({ clientId: "b writer" });
-        using reader = await house.client({ clientId: "b reader" });
-        await subscribed(reader, "b/#");
+        using reader = await readerOn(house, "b reader", "b/#");
         const gate = house.faults.hold("submit");
         await published(writer, "b/x", "1", AT_ONCE);
         await nothingMore(writer);
@@ -113,8 +119,7 @@ overBoth(
   { providerKeys: "publish_commit_interval: 1s\npublish_commit_max_records: 1000" },
   async (house) => {
     using writer = await house.client({ clientId: "switch" });
-    using lamp = await house.client({ clientId: "lamp" });
-    await subscribed(lamp, "light");
+    using lamp = await readerOn(house, "lamp", "light");
     let hurried = 0;
     const provider = house.providers.get("store")!;
     const { hurry } = provider;

@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -58,8 +60,7 @@ rules(
       assert.equal((await reads(house, "log/d17.1", { retainAsPublished: true }))[0].retain, true);
       assert.equal((await reads(house, "values/d17.1"))[0].retain, true, "the state pass sets it");
       assert.deepEqual(await reads(house, "+/d17.1", { qos: 0 }).then((got) => got.length), 2);
-      using worker = await house.client({ clientId: "d17.1k" });
-      await subscribed(worker, "$saguin/queue/jobs");
+      using worker = await readerOn(house, "d17.1k", "$saguin/queue/jobs");
       await house.time.pass(200);
       const job = await taken(worker, "jobs/d17.1", "p");
       assert.equal(job.retain, false);
@@ -72,8 +73,7 @@ rules(
       house,
     ) => {
       using writer = await house.client({ clientId: "d17.4w" });
-      using live = await house.client({ clientId: "d17.4l" });
-      await subscribed(live, "d17.4/#");
+      using live = await readerOn(house, "d17.4l", "d17.4/#");
       using rap = await house.client({ clientId: "d17.4p" });
       await subscribed(rap, "d17.4/#", 1, { retainAsPublished: true });
       await published(writer, "d17.4/a", "old", RETAIN);
@@ -122,8 +122,7 @@ rules(
     "never on resume, and never to a shared subscription": async (house) => {
       using writer = await house.client({ clientId: "d17.5rw" });
       await published(writer, "d17.5r", "v", RETAIN);
-      const { client } = await durable(house, "d17.5r");
-      await subscribed(client, "d17.5r");
+      const client = await durableOn(house, "d17.5r", "d17.5r");
       await taken(client, "d17.5r", "v");
       await client.disconnect();
       const { client: again } = await durable(house, "d17.5r");
@@ -259,8 +258,7 @@ overBoth(
     using writer = await house.client({ clientId: "w" });
     await published(writer, "t/a", "A", RETAIN);
     await published(writer, "t/b", "B", RETAIN);
-    const { client } = await durable(house, "k");
-    await subscribed(client, "t/+");
+    const client = await durableOn(house, "k", "t/+");
     const got = [await client.expectPublish(), await client.expectPublish()];
     assert.deepEqual(got.map((each) => [each.topic, each.retain]), [["t/a", true], ["t/b", true]]);
     const { client: other } = await durable(house, "o");

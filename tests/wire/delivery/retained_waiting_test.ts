@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { durable, published, subscribed, taken } from "../../support/clients.ts";
+import { durable, published, readerOn, subscribed, taken } from "../../support/clients.ts";
 import { House } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
@@ -11,8 +11,7 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
       "{filter: prompt, table: prompt}]",
   });
   const { broker, configuration } = house;
-  using client = await house.client({ clientId: "sensor" });
-  await subscribed(client, "#", 0);
+  using client = await readerOn(house, "sensor", "#", 0);
   const send = async (topic: string, payload: string, options = {}) => {
     await published(client, topic, payload, { qos: 0, retain: true, ...options });
     await taken(client, topic, payload);
@@ -41,8 +40,7 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
   }
   await t.step("a new subscriber gets the newest value without a commit", async () => {
     for (const value of ["1", "2"]) await send("row/a", value);
-    using reader = await house.client({ clientId: "reader" });
-    await subscribed(reader, "row/+");
+    using reader = await readerOn(house, "reader", "row/+");
     assert.equal((await taken(reader, "row/a", "2")).retain, true);
     assert.equal(waiting(), 3);
   });

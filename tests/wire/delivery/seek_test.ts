@@ -1,7 +1,16 @@
 /** Seek, as a stock client sees it. */
 import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
-import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  left,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { type House, property, rules, text } from "../../support/house.ts";
 import type { MqttProperties } from "../../support/mqtt_bytes.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
@@ -42,11 +51,9 @@ rules(
       house,
     ) => {
       await tenRecords(house, "log/a");
-      const { client } = await durable(house, "a");
-      await subscribed(client, "log/a");
+      const client = await durableOn(house, "a", "log/a");
       for (let i = 1; i <= 10; i++) await taken(client, "log/a", String(i));
-      using third = await house.client({ clientId: "third" });
-      await subscribed(third, "answers/#");
+      using third = await readerOn(house, "third", "answers/#");
       await subscribed(third, REPLY);
       const id = await seek(client, "7", {
         responseTopic: "answers/a",
@@ -178,8 +185,7 @@ rules(
     },
 
     "D12.13 an acknowledgement of before the seek does not move the position": async (house) => {
-      const { client } = await durable(house, "h");
-      await subscribed(client, "log/a");
+      const client = await durableOn(house, "h", "log/a");
       const first = await client.expectPublish("log/a");
       const id = await seek(client, String(at(first)));
       for (let answered = false; !answered;) {

@@ -1,6 +1,6 @@
 /** The seven ways in which a message reaches a subscriber, for rules that all of them share. */
 import assert from "node:assert/strict";
-import { subscribed } from "../../support/clients.ts";
+import { pinged, subscribed } from "../../support/clients.ts";
 import type { House } from "../../support/house.ts";
 import type { ConnectOptions, PublishOptions } from "../../support/mqtt_bytes.ts";
 import type { WireClient } from "../../support/wire.ts";
@@ -68,6 +68,5 @@ export async function receives(reader: WireClient, ...names: string[]): Promise<
     assert.equal(topic.split("/").at(-1), name);
     if (qos > 0) await reader.puback(packetId);
   }
-  await reader.pingreq();
-  await reader.expectPingresp();
+  await pinged(reader);
 }

@@ -3,8 +3,11 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
+  durableOn,
+  held,
   nothingMore,
   published,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -74,8 +77,7 @@ rules(
     },
 
     "a session past its expiry is ended before a CONNECT is answered": async (house) => {
-      const { client } = await durable(house, "d6.8", { expiry: 10 });
-      await subscribed(client, "d6.8/#");
+      const client = await durableOn(house, "d6.8", "d6.8/#", { expiry: 10 });
       client.close();
       await house.away("d6.8");
       // The clock stands at the moment, and no timer has fired yet.
@@ -91,8 +93,7 @@ rules(
     "D6.3 a takeover moves the session, and tells the old connection 0x8E": async (
       house,
     ) => {
-      const { client: old } = await durable(house, "d6.3");
-      await subscribed(old, "d6.3/#");
+      const old = await durableOn(house, "d6.3", "d6.3/#");
       const { client, present } = await durable(house, "d6.3");
       assert.equal(present, true);
       await old.expectClose(0x8e);
@@ -114,8 +115,7 @@ rules(
     },
 
     "D6.3 the taken-over connection's unread packets change nothing": async (house) => {
-      using reader = await house.client({ clientId: "d6.3pr" });
-      await subscribed(reader, "d6.3p/#");
+      using reader = await readerOn(house, "d6.3pr", "d6.3p/#");
       const { client: old } = await durable(house, "d6.3p");
       const { client } = await durable(house, "d6.3p");
       await old.publish({ topic: "d6.3p/x", payload: "from the past", qos: 0 }).catch(() => {});
@@ -126,8 +126,7 @@ rules(
     },
 
     "Clean Start ends the old session whole: nothing is inherited": async (house) => {
-      const { client: old } = await durable(house, "d6.5");
-      await subscribed(old, "d6.5/#");
+      const old = await durableOn(house, "d6.5", "d6.5/#");
       await subscribed(old, "log/#");
       using writer = await house.client({ clientId: "d6.5w" });
       await published(writer, "d6.5/x", "owed");
@@ -166,8 +165,7 @@ rules(
       },
 
     "a lost connection, a kept session: what is owed waits": async (house) => {
-      const { client: old } = await durable(house, "d6.15");
-      await subscribed(old, "d6.15/#");
+      const old = await durableOn(house, "d6.15", "d6.15/#");
       old.close();
       await house.away("d6.15");
       using writer = await house.client({ clientId: "d6.15w" });
@@ -187,8 +185,7 @@ rules(
     "unacknowledged deliveries go again under their identifiers, with DUP, in order": async (
       house,
     ) => {
-      const { client: old } = await durable(house, "d6.18");
-      await subscribed(old, "d6.18/#", 2);
+      const old = await durableOn(house, "d6.18", "d6.18/#", { qos: 2 });
       using writer = await house.client({ clientId: "d6.18w" });
       const sent: { packetId: number; payload: string; qos: number }[] = [];
       for (const qos of [1, 2, 1]) {
@@ -219,13 +216,11 @@ rules(
     },
 
     "an exchange past PUBREC goes on with PUBREL, never with the PUBLISH": async (house) => {
-      const { client: old } = await durable(house, "d6.18r");
-      await subscribed(old, "d6.18r/#", 2);
+      const old = await durableOn(house, "d6.18r", "d6.18r/#", { qos: 2 });
       using writer = await house.client({ clientId: "d6.18rw" });
       await published(writer, "d6.18r/x", "one", { qos: 1 });
       await taken(old);
-      await writer.publish({ topic: "d6.18r/x", payload: "two", qos: 2, packetId: 5 });
-      await writer.expectPubrec(5);
+      await held(writer, "d6.18r/x", "two", 5);
       await writer.pubrel(5);
       await writer.expectPubcomp(5);
       const { packetId } = await old.expectPublish("d6.18r/x", "two");
@@ -244,8 +239,7 @@ rules(
       async (
         house,
       ) => {
-        const { client: old } = await durable(house, "rm");
-        await subscribed(old, "rm/#");
+        const old = await durableOn(house, "rm", "rm/#");
         using writer = await house.client({ clientId: "rmw" });
         const ids: number[] = [];
         for (let i = 0; i < 6; i++) {
@@ -316,8 +310,7 @@ rules(
     ) => {
       const { encodeDisconnect } = await import("../../support/mqtt_bytes.ts");
       using writer = await house.client({ clientId: "w" });
-      using watcher = await house.client({ clientId: "watcher" });
-      await subscribed(watcher, "will/d6.1");
+      using watcher = await readerOn(house, "watcher", "will/d6.1");
       const { client: first } = await durable(house, "d6.1", {
         will: { topic: "will/d6.1", payload: "gone" },
       });
@@ -343,8 +336,7 @@ rules(
     },
 
     "D6.7 a resuming CONNECT with a newer one behind it is passed over": async (house) => {
-      const { client: first } = await durable(house, "d6.7");
-      await subscribed(first, "d6.7/#");
+      const first = await durableOn(house, "d6.7", "d6.7/#");
       const gate = house.faults.hold("sessions.save");
       // One at the store, one passed, one that takes the session.
       const second = await connecting(house, {
@@ -416,8 +408,7 @@ rules(
     "D6.9 a CONNECT that the store refuses changes nothing for the session that is there": async (
       house,
     ) => {
-      const { client: first } = await durable(house, "d6.2");
-      await subscribed(first, "d6.2/#");
+      const first = await durableOn(house, "d6.2", "d6.2/#");
       for (
         const [place, cleanStart] of [["sessions.save", false], ["sessions.begin", true]] as const
       ) {
@@ -438,8 +429,7 @@ rules(
     },
 
     "a refused CONNECT arms no Will and replaces nobody": async (house) => {
-      using watcher = await house.client({ clientId: "d6.2o" });
-      await subscribed(watcher, "d6.2o/#");
+      using watcher = await readerOn(house, "d6.2o", "d6.2o/#");
       const { client: first } = await durable(house, "d6.2x");
       using refused = await connecting(house, {
         clientId: "d6.2x",

@@ -1,6 +1,13 @@
 /** The members of a shared subscription leave while other writes of their group are under way. */
 import assert from "node:assert/strict";
-import { durable, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  durableOn,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { type House, overBoth } from "../../support/house.ts";
 import { encodeDisconnect } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
@@ -8,10 +15,8 @@ import type { WireClient } from "../../support/wire.ts";
 
 const GROUP = "$share/g/t";
 
-async function member(house: House, clientId: string): Promise<WireClient> {
-  const { client } = await durable(house, clientId);
-  await subscribed(client, GROUP);
-  return client;
+function member(house: House, clientId: string): Promise<WireClient> {
+  return durableOn(house, clientId, GROUP);
 }
 
 async function endSession(house: House, client: WireClient, clientId: string): Promise<void> {
@@ -73,8 +78,7 @@ for (const [how, leave] of Object.entries(DEPARTURES)) {
     {},
     async (house) => {
       using last = await member(house, "last");
-      using guest = await house.client({ clientId: "guest" });
-      await subscribed(guest, GROUP);
+      using guest = await readerOn(house, "guest", GROUP);
       using writer = await house.client({ clientId: "writer" });
       const write = house.faults.hold("sessions.change");
       for (const payload of ["one", "two"]) await published(writer, "t", payload);

@@ -6,9 +6,11 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -20,8 +22,7 @@ import type { WireClient } from "../../support/wire.ts";
 const GROUP = "$share/g/t";
 
 async function member(house: House, name: string, receiveMaximum = 10): Promise<WireClient> {
-  const { client } = await durable(house, name, { properties: { receiveMaximum } });
-  await subscribed(client, GROUP, 2);
+  const client = await durableOn(house, name, GROUP, { qos: 2, properties: { receiveMaximum } });
   await subscribed(client, `own/${name}`, 2);
   return client;
 }
@@ -105,8 +106,7 @@ withKills("behind one whose assignment storage has refused", async (house, write
 });
 
 withKills("behind one that a member with a clean session holds", async (house, writer) => {
-  using a = await house.client({ clientId: "a" });
-  await subscribed(a, GROUP, 1);
+  using a = await readerOn(house, "a", GROUP, 1);
   using b = await member(house, "b");
   await published(writer, "t", "first");
   await publishedTwice(writer, "t", "second");
@@ -138,8 +138,7 @@ withKills("that an earlier kill left in flight ahead of the queue", async (house
 
 overBoth("a member goes on if the group's write finds no room at max_bytes", {}, async (house) => {
   using writer = await house.client({ clientId: "w" });
-  using a = await house.client({ clientId: "a" });
-  await subscribed(a, GROUP, 1);
+  using a = await readerOn(house, "a", GROUP, 1);
   using b = await member(house, "b");
   house.faults.refuse("sessions.end", "full");
   await published(writer, "t", "first");

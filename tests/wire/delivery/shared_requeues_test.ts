@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -15,10 +17,8 @@ import type { WireClient } from "../../support/wire.ts";
 
 const GROUP = "$share/g/t";
 
-async function member(house: House, name: string, receiveMaximum = 10): Promise<WireClient> {
-  const { client } = await durable(house, name, { properties: { receiveMaximum } });
-  await subscribed(client, GROUP, 2);
-  return client;
+function member(house: House, name: string, receiveMaximum = 10): Promise<WireClient> {
+  return durableOn(house, name, GROUP, { qos: 2, properties: { receiveMaximum } });
 }
 
 /** Keeps the group while the other members come and go. */
@@ -138,8 +138,7 @@ overBoth("a finished message is unlisted although no other can be listed", {}, a
   using writer = await house.client({ clientId: "w" });
   await holder.unsubscribe({ filters: [GROUP] });
   await holder.expectUnsuback(1, [0]);
-  using clean = await house.client({ clientId: "clean" });
-  await subscribed(clean, GROUP, 1);
+  using clean = await readerOn(house, "clean", GROUP, 1);
   house.faults.refuse("sessions.end", "full");
   await published(writer, "t", "lent");
   await clean.expectPublish("t", "lent");
@@ -151,8 +150,7 @@ overBoth("a finished message is unlisted although no other can be listed", {}, a
 /** Publishes `x` to a member without a persistent session, which leaves without an answer. */
 async function lentAndReturned(house: House): Promise<void> {
   using writer = await house.client({ clientId: "w" });
-  using clean = await house.client({ clientId: "clean" });
-  await subscribed(clean, GROUP, 1);
+  using clean = await readerOn(house, "clean", GROUP, 1);
   await published(writer, "t", "x");
   await clean.expectPublish("t", "x");
   await clean.disconnect();

@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
+  durableOn,
   left,
   nothingBeforeMarker,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -16,34 +18,11 @@ import { type House, overBoth, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 
-async function member(
-  house: House,
-  clientId: string,
-  filter: string,
-  qos = 1,
-): Promise<WireClient> {
-  const client = await house.client({ clientId });
-  await subscribed(client, filter, qos);
-  return client;
-}
-
-async function durableMember(
-  house: House,
-  clientId: string,
-  filter: string,
-  options: Parameters<typeof durable>[2] & { qos?: number } = {},
-): Promise<WireClient> {
-  const { qos = 1, ...rest } = options;
-  const { client } = await durable(house, clientId, rest);
-  await subscribed(client, filter, qos);
-  return client;
-}
-
 overBoth("share.expires_after drops what waited longer, counted expired", {
   channels: CHANNELS,
   broker: "share:\n  expires_after: 20s",
 }, async (house) => {
-  const client = await durableMember(house, "a", "$share/g/t");
+  const client = await durableOn(house, "a", "$share/g/t");
   client.close();
   await house.away("a");
   using writer = await house.client({ clientId: "w" });
@@ -66,7 +45,7 @@ overBoth(
   async (
     house,
   ) => {
-    const leaving = await durableMember(house, "a", "$share/g/t");
+    const leaving = await durableOn(house, "a", "$share/g/t");
     const { client: joining } = await durable(house, "b");
     const gate = house.faults.hold("sessions.save");
     await leaving.unsubscribe({ filters: ["$share/g/t"] });
@@ -97,11 +76,11 @@ overBoth(
   },
   async (house) => {
     using writer = await house.client({ clientId: "w" });
-    const first = await durableMember(house, "a", "$share/g/+/x", {
+    const first = await durableOn(house, "a", "$share/g/+/x", {
       expiry: 1_000,
       properties: { receiveMaximum: 2 },
     });
-    const short = await durableMember(house, "b", "$share/g/+/x", {
+    const short = await durableOn(house, "b", "$share/g/+/x", {
       expiry: 50,
       properties: { receiveMaximum: 1 },
     });
@@ -167,10 +146,10 @@ overBoth(
     house,
   ) => {
     using writer = await house.client({ clientId: "w" });
-    const stayingMember = await durableMember(house, "k", "$share/g/t", { qos: 2 });
+    const stayingMember = await durableOn(house, "k", "$share/g/t", { qos: 2 });
     stayingMember.close();
     await house.away("k");
-    using guest = await member(house, "guest", "$share/g/t", 2);
+    using guest = await readerOn(house, "guest", "$share/g/t", 2);
     await published(writer, "t", "acknowledged");
     await taken(guest, "t", "acknowledged");
     await published(writer, "t", "unacknowledged");
@@ -195,7 +174,7 @@ overBoth(
   async (
     house,
   ) => {
-    const client = await durableMember(house, "a", "$share/g/t");
+    const client = await durableOn(house, "a", "$share/g/t");
     await client.disconnect();
     const group = house.broker.shares.get("$share/g/t")!;
     group.kept = false;
@@ -218,7 +197,7 @@ overBoth(
   "a group that no session is in any more is dropped at the start",
   {},
   async (house) => {
-    const client = await durableMember(house, "a", "$share/g/t", { expiry: 10 });
+    const client = await durableOn(house, "a", "$share/g/t", { expiry: 10 });
     client.close();
     await house.away("a");
     using writer = await house.client({ clientId: "w" });
@@ -236,9 +215,9 @@ overBoth(
   {},
   async (house) => {
     for (const expiry of [0, 3_600]) {
-      const last = await durableMember(house, "last", "$share/g/t");
+      const last = await durableOn(house, "last", "$share/g/t");
       // Resumed for one connection, it holds the group no more than a session that never was kept.
-      const passing = await durableMember(house, "passing", "$share/g/t");
+      const passing = await durableOn(house, "passing", "$share/g/t");
       passing.close();
       await house.away("passing");
       const { client: resumed } = await durable(house, "passing", { expiry: 0 });
@@ -260,12 +239,12 @@ overBoth(
 
 /** Two members of one group, and somebody else for whom the log keeps everything. */
 async function twoMembers(house: House): Promise<[WireClient, WireClient, WireClient]> {
-  const stayingMember = await durableMember(house, "keeper", "t");
+  const stayingMember = await durableOn(house, "keeper", "t");
   stayingMember.close();
   await house.away("keeper");
   return [
-    await durableMember(house, "a", "$share/g/t"),
-    await durableMember(house, "b", "$share/g/t"),
+    await durableOn(house, "a", "$share/g/t"),
+    await durableOn(house, "b", "$share/g/t"),
     await house.client({ clientId: "w" }),
   ];
 }

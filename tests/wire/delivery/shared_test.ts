@@ -3,39 +3,18 @@ import assert from "node:assert/strict";
 import { CHANNELS } from "../../support/channels.ts";
 import {
   durable,
+  durableOn,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
   takenAll,
 } from "../../support/clients.ts";
-import { type House, property, rules, text } from "../../support/house.ts";
+import { property, rules, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
-
-async function member(
-  house: House,
-  clientId: string,
-  filter: string,
-  qos = 1,
-): Promise<WireClient> {
-  const client = await house.client({ clientId });
-  await subscribed(client, filter, qos);
-  return client;
-}
-
-async function durableMember(
-  house: House,
-  clientId: string,
-  filter: string,
-  options: Parameters<typeof durable>[2] & { qos?: number } = {},
-): Promise<WireClient> {
-  const { qos = 1, ...rest } = options;
-  const { client } = await durable(house, clientId, rest);
-  await subscribed(client, filter, qos);
-  return client;
-}
 
 rules("shared groups", {
   channels: CHANNELS,
@@ -47,9 +26,9 @@ rules("shared groups", {
     ) => {
       using writer = await house.client({ clientId: "turnsw" });
       const members = [
-        await member(house, "turns-b", "$share/g/+/turns"),
-        await member(house, "turns-a", "$share/g/+/turns"),
-        await member(house, "turns-c", "$share/g/+/turns"),
+        await readerOn(house, "turns-b", "$share/g/+/turns"),
+        await readerOn(house, "turns-a", "$share/g/+/turns"),
+        await readerOn(house, "turns-c", "$share/g/+/turns"),
       ];
       const order = [members[1], members[0], members[2]];
       const topics = ["plain/turns", "log/turns", "values/turns"];
@@ -74,10 +53,10 @@ rules("shared groups", {
       for (const topic of ["log/d9.1", "values/d9.1", "plain/d9.1", "jobs/d9.1"]) {
         await published(writer, topic, "before", { retain: true });
       }
-      using client = await member(house, "d9.1", "$share/g/+/d9.1");
+      using client = await readerOn(house, "d9.1", "$share/g/+/d9.1");
       await taken(client, "log/d9.1", "before");
       await nothingMore(client);
-      using inside = await member(house, "d9.1i", "$share/g/jobs/d9.1");
+      using inside = await readerOn(house, "d9.1i", "$share/g/jobs/d9.1");
       using all = await house.client({ clientId: "d9.1a" });
       await subscribed(all, "$share/g/#", 1, { retainHandling: 2 });
       assert.deepEqual(
@@ -118,8 +97,7 @@ rules("shared groups", {
       assert.deepEqual(packet.reasonCodes, [code], filter);
       assert.ok(packet.properties.reasonString);
     }
-    await client.subscribe({ subscriptions: [{ filter: "$share/g/1/2/3/4/5/6", qos: 2 }] });
-    await client.expectSuback(1, [2]);
+    await subscribed(client, "$share/g/1/2/3/4/5/6", 2);
     await client.subscribe({
       subscriptions: [{ filter: "$share/g/p", qos: 1 }, { filter: "plain/p", qos: 1 }],
       properties: { userProperties: [["saguin-filter", "topic_hash(2, 0)"]] },
@@ -165,7 +143,7 @@ rules("shared groups", {
     house,
   ) => {
     using writer = await house.client({ clientId: "d9.2w" });
-    const client = await durableMember(house, "d9.2", "$share/g/+/d9.2");
+    const client = await durableOn(house, "d9.2", "$share/g/+/d9.2");
     client.close();
     await house.away("d9.2");
     const before = house.counters.sessionDeliveriesDropped.get("no_shared_member");
@@ -223,7 +201,7 @@ rules("shared groups", {
 
   "the publisher is answered after the group's copy is stored": async (house, provider) => {
     if (provider === "memory") return;
-    const client = await durableMember(house, "d9.5b", "$share/g/values/d9.5b");
+    const client = await durableOn(house, "d9.5b", "$share/g/values/d9.5b");
     client.close();
     await house.away("d9.5b");
     using writer = await house.client({ clientId: "d9.5bw" });
@@ -266,7 +244,7 @@ rules("shared groups", {
     using writer = await house.client({ clientId: "d9.6w" });
     const before = house.counters.sharesDropped.get("no_member_left");
     const kept = house.logLength();
-    const client = await durableMember(house, "d9.6", "$share/g/d9.6/#", { expiry: 50 });
+    const client = await durableOn(house, "d9.6", "$share/g/d9.6/#", { expiry: 50 });
     client.close();
     await house.away("d9.6");
     for (const payload of ["1", "2"]) await published(writer, "d9.6/x", payload);
@@ -276,7 +254,7 @@ rules("shared groups", {
     await until("its backlog to go", () => house.logLength() === kept);
     assert.equal(house.counters.sharesDropped.get("no_member_left"), before + 2);
 
-    const again = await durableMember(house, "d9.6", "$share/g/d9.6/#", {
+    const again = await durableOn(house, "d9.6", "$share/g/d9.6/#", {
       properties: { receiveMaximum: 1 },
     });
     await published(writer, "d9.6/x", "on the wire");
@@ -293,8 +271,8 @@ rules("shared groups", {
     house,
   ) => {
     using writer = await house.client({ clientId: "d9.11w" });
-    const client = await durableMember(house, "d9.11", "$share/g/d9.11");
-    using other = await member(house, "d9.11z", "$share/g/d9.11");
+    const client = await durableOn(house, "d9.11", "$share/g/d9.11");
+    using other = await readerOn(house, "d9.11z", "$share/g/d9.11");
     await published(writer, "d9.11", "mine");
     const first = await client.expectPublish("d9.11", "mine");
     const { client: over } = await durable(house, "d9.11");
@@ -317,7 +295,7 @@ rules("shared groups", {
       using writer = await house.client({ clientId: "d9.12w" });
       for (const [id, expiry] of [["d9.12e", 0], ["d9.12d", 50]] as const) {
         const filter = `$share/g/${id}`;
-        const stayingMember = await durableMember(house, `${id}-keeper`, filter, { qos: 2 });
+        const stayingMember = await durableOn(house, `${id}-keeper`, filter, { qos: 2 });
         stayingMember.close();
         await house.away(`${id}-keeper`);
         const { client } = await durable(house, id, {
@@ -357,12 +335,12 @@ rules("shared groups", {
   "D9.12 Clean Start ends the old session: its deliveries go back to the group": async (house) => {
     using writer = await house.client({ clientId: "d9.12cw" });
     const filter = "$share/g/d9.12c";
-    const client = await durableMember(house, "d9.12c", filter);
+    const client = await durableOn(house, "d9.12c", filter);
     await published(writer, "d9.12c", "unacknowledged");
     await client.expectPublish("d9.12c");
     await published(writer, "d9.12c", "acknowledged meanwhile");
     const second = await client.expectPublish("d9.12c");
-    const other = await durableMember(house, "d9.12co", filter);
+    const other = await durableOn(house, "d9.12co", filter);
     await client.puback(second.packetId);
     await nothingMore(client);
     const { client: clean } = await durable(house, "d9.12c", { cleanStart: true });
@@ -376,10 +354,10 @@ rules("shared groups", {
 
   "D9.12 returns that find no room even in the reserve are dropped, and counted": async (house) => {
     using writer = await house.client({ clientId: "d9.12fw" });
-    const stayingMember = await durableMember(house, "d9.12f-keeper", "$share/g/d9.12f");
+    const stayingMember = await durableOn(house, "d9.12f-keeper", "$share/g/d9.12f");
     stayingMember.close();
     await house.away("d9.12f-keeper");
-    const client = await durableMember(house, "d9.12f", "$share/g/d9.12f", { expiry: 50 });
+    const client = await durableOn(house, "d9.12f", "$share/g/d9.12f", { expiry: 50 });
     await published(writer, "d9.12f", "lost");
     await client.expectPublish("d9.12f");
     await house.time.pass(400);
@@ -401,11 +379,11 @@ rules("shared groups", {
     house,
   ) => {
     using writer = await house.client({ clientId: "d9.14w" });
-    const stayingMember = await durableMember(house, "d9.14z", "$share/g/d9.14");
+    const stayingMember = await durableOn(house, "d9.14z", "$share/g/d9.14");
     stayingMember.close();
     await house.away("d9.14z");
-    const first = await member(house, "d9.14a", "$share/g/d9.14");
-    const second = await member(house, "d9.14b", "$share/g/d9.14");
+    const first = await readerOn(house, "d9.14a", "$share/g/d9.14");
+    const second = await readerOn(house, "d9.14b", "$share/g/d9.14");
     await published(writer, "d9.14", "1");
     await published(writer, "d9.14", "2");
     await first.expectPublish("d9.14", "1");
@@ -427,7 +405,7 @@ rules("shared groups", {
     house,
   ) => {
     using writer = await house.client({ clientId: "boundw" });
-    const client = await durableMember(house, "bound", "$share/g/bound");
+    const client = await durableOn(house, "bound", "$share/g/bound");
     client.close();
     await house.away("bound");
     const before = house.counters.sharesDropped.get("backlog_full");
@@ -445,7 +423,7 @@ rules("shared groups", {
     using writer = await house.client({ clientId: "stalledw" });
     using deaf = await house.client({ clientId: "stalled-a", properties: { receiveMaximum: 2 } });
     await subscribed(deaf, "$share/g/stalled");
-    using reads = await member(house, "stalled-b", "$share/g/stalled");
+    using reads = await readerOn(house, "stalled-b", "$share/g/stalled");
     for (let i = 0; i < 20; i++) {
       await published(writer, "stalled", String(i));
       if (i !== 0 && i !== 2) await taken(reads, "stalled", String(i));
@@ -457,7 +435,7 @@ rules("shared groups", {
     house,
   ) => {
     using writer = await house.client({ clientId: "zerow" });
-    const zero = await durableMember(house, "zero", "$share/g/zero", { qos: 0 });
+    const zero = await durableOn(house, "zero", "$share/g/zero", { qos: 0 });
     await publishedTwice(writer, "zero", "to a QoS 0 member");
     assert.equal((await taken(zero, "zero")).qos, 0);
     zero.close();
@@ -469,7 +447,7 @@ rules("shared groups", {
 
   "Retain As Published holds in a group; the flag is 0 otherwise": async (house) => {
     using writer = await house.client({ clientId: "rapw" });
-    using plain = await member(house, "rap", "$share/g1/rap");
+    using plain = await readerOn(house, "rap", "$share/g1/rap");
     using asking = await house.client({ clientId: "rap2" });
     await subscribed(asking, "$share/g2/rap", 1, { retainAsPublished: true });
     await published(writer, "rap", "p", { retain: true });

@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
+  durableOn,
   nothingMore,
   published,
+  readerOn,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -19,8 +21,7 @@ overBoth("D6.4 a CONNACK that cannot be written leaves the session as it was", {
   using writer = await house.client({ clientId: "w" });
   for (const cleanStart of [false, true]) {
     const id = `c-${cleanStart}`;
-    const { client: first } = await durable(house, id);
-    await subscribed(first, `${id}/#`);
+    const first = await durableOn(house, id, `${id}/#`);
     await published(writer, `${id}/x`, "one");
     const { packetId } = await first.expectPublish(`${id}/x`, "one");
     await house.time.pass(200);
@@ -81,8 +82,7 @@ overBoth("D6.13 what a session leaves is dropped before its client id is served 
   channels: CHANNELS,
 }, async (house) => {
   // A position that cannot be dropped.
-  const { client } = await durable(house, "a", { expiry: 10 });
-  await subscribed(client, "log/#");
+  const client = await durableOn(house, "a", "log/#", { expiry: 10 });
   using writer = await house.client({ clientId: "w" });
   await published(writer, "log/x", "one");
   await taken(client, "log/x", "one");
@@ -116,8 +116,7 @@ overBoth(
     channels: CHANNELS,
   },
   async (house) => {
-    const { client } = await durable(house, "a");
-    await subscribed(client, "log/#");
+    const client = await durableOn(house, "a", "log/#");
     house.faults.refuse("log.dropPosition");
     const next = await connecting(house, { clientId: "a", properties: { sessionExpiry: 10 } });
     await next.expectConnack();
@@ -134,8 +133,7 @@ overBoth(
 overBoth("what an ending leaves late was not refused: the session that follows goes on", {
   channels: CHANNELS,
 }, async (house) => {
-  const { client } = await durable(house, "a");
-  await subscribed(client, "log/#");
+  const client = await durableOn(house, "a", "log/#");
   const holding = house.faults.hold("submit");
   await client.publish({ topic: "log/x", payload: "held", qos: 2, packetId: 1 });
   await until("the hold to reach its store", () => holding.waiting === 1);
@@ -221,8 +219,7 @@ overBoth(
   "an ended session leaves no row behind",
   { channels: CHANNELS },
   async (house) => {
-    const { client } = await durable(house, "a", { expiry: 10 });
-    await subscribed(client, "log/#");
+    const client = await durableOn(house, "a", "log/#", { expiry: 10 });
     await subscribed(client, "t/#");
     using writer = await house.client({ clientId: "w" });
     await published(writer, "log/x", "one");
@@ -257,13 +254,11 @@ overBoth(
   },
   async (house) => {
     for (const [clientId, expiry] of [["short", 10], ["long", 1_000]] as const) {
-      const { client } = await durable(house, clientId, { expiry });
-      await subscribed(client, `${clientId}/#`);
+      const client = await durableOn(house, clientId, `${clientId}/#`, { expiry });
       client.close();
       await house.away(clientId);
     }
-    using gone = await house.client({ clientId: "ephemeral" });
-    await subscribed(gone, "ephemeral/#");
+    using gone = await readerOn(house, "ephemeral", "ephemeral/#");
     const queued = await durable(house, "queued");
     await subscribed(queued.client, "jobs/+");
     queued.client.close();

@@ -4,10 +4,12 @@ import { Buffer } from "node:buffer";
 import { DiskFull, FlushFailed, isAtBound } from "../../../src/storage/contract.ts";
 import {
   durable,
+  durableOn,
   left,
   nothingMore,
   published,
   publishedTwice,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -51,11 +53,9 @@ const records = (house: House) => house.rows("SELECT 1 FROM records WHERE channe
 
 Deno.test("D8.50 D8.51 what cannot be stored gets no answer, the rest goes on, and a bare close follows the repair", async () => {
   await using house = await open();
-  const { client: absent } = await durable(house, "absent");
-  await subscribed(absent, "kept");
+  const absent = await durableOn(house, "absent", "kept");
   await left(absent);
-  using watcher = await house.client({ clientId: "watcher" });
-  await subscribed(watcher, "gone");
+  using watcher = await readerOn(house, "watcher", "gone");
   const topics = ["log/a", "state/a", "jobs/a", "meter/a", "kept", "retained"];
   const all = topics.flatMap((topic) =>
     [1, 2].map((qos) => ({ ...READING, topic, qos, retain: topic === "retained" }))
@@ -146,8 +146,7 @@ Deno.test("with wait_for_storage: false, a durable session gets the code", async
 
 Deno.test("D8.50 a burst beyond Receive Maximum fires no Will, but a death does, and ends the test writes", async () => {
   await using house = await open({ broker: "qos2: {max_inflight_per_client: 5}" });
-  using watcher = await house.client({ clientId: "watcher" });
-  await subscribed(watcher, "gone");
+  using watcher = await readerOn(house, "watcher", "gone");
   const { client: meter } = await durable(house, "meter", WILL);
   fillDisk(house);
   await meter.send(Buffer.concat(
@@ -189,8 +188,7 @@ Deno.test("D8.50 QoS 0, another provider and a command for a quick session are n
     channels: "log: {type: append}\nstate: {type: latest, storage: ram}",
   });
   using meter = (await durable(house, "meter")).client;
-  const { client: first } = await durable(house, "valve");
-  await subscribed(first, "valve/+");
+  const first = await durableOn(house, "valve", "valve/+");
   await left(first);
   house.faults.refuse("submit", "disk", 1);
   await meter.publish({ ...READING, topic: "valve/a" });
@@ -241,8 +239,7 @@ Deno.test("D8.51 a test write evicts nothing at max_bytes", async () => {
     providerKeys: "max_bytes: 1MiB",
     limits: "max_message_size: 64KiB",
   });
-  const { client: absent } = await durable(house, "absent");
-  await subscribed(absent, "kept");
+  const absent = await durableOn(house, "absent", "kept");
   await left(absent);
   using meter = await house.client({ clientId: "meter" });
   for (let n = 0; n < 10; n++) await published(meter, "kept", "x".repeat(20_000));

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
+  durableOn,
   left,
   nothingMore,
   published,
@@ -222,8 +223,7 @@ overBoth("D8.23 waiting for room evicts no acknowledged broadcast", {
   limits: "max_message_size: 64KiB",
   providerKeys: "max_bytes: 512KiB",
 }, async (house) => {
-  const { client } = await durable(house, "old", { level: 4 });
-  await subscribed(client, "plain");
+  const client = await durableOn(house, "old", "plain", { level: 4 });
   await left(client);
   const long = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(300, "-"));
   await left(await unstored(house, "large", ["plain", ...long]));

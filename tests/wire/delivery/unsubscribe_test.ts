@@ -8,6 +8,7 @@ import {
   nothingMore,
   pinged,
   published,
+  readerOn,
   stuffed,
   subscribed,
   taken,
@@ -202,8 +203,7 @@ rules(
     "D17.19 behind storage that cannot be read, though other messages flow": async (house) => {
       await retain(house, "values");
       using writer = await house.client({ clientId: "steady" });
-      using client = await house.client({ clientId: "busy" });
-      await subscribed(client, "steady");
+      using client = await readerOn(house, "busy", "steady");
       const store = house.providers.get("store")!.latest("values");
       const { scan } = store;
       store.scan = () => {
@@ -225,8 +225,7 @@ rules(
     "D17.19 behind a full socket": async (house) => {
       await retain(house, "i");
       using writer = await house.client({ clientId: "flood" });
-      using client = await house.client({ clientId: "narrow" });
-      await subscribed(client, "flood", 0);
+      using client = await readerOn(house, "narrow", "flood", 0);
       await stuffed(house, "narrow", writer, "flood");
       await client.subscribe({ subscriptions: [{ filter: "i/#", qos: 0 }] });
       await until("the SUBSCRIBE", () => filtersOf(house, "narrow").includes("i/#"));

@@ -1,7 +1,15 @@
 /** Wills while storage is away, and after a restart. */
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../../src/storage/contract.ts";
-import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  left,
+  nothingMore,
+  published,
+  readerOn,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
@@ -70,8 +78,7 @@ for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 
       `D19.17 the waiting Will of ${session} that returns ${order}`,
       config,
       async (house) => {
-        using watcher = await house.client({ clientId: "watcher" });
-        await subscribed(watcher, "log/pump");
+        using watcher = await readerOn(house, "watcher", "log/pump");
         await dieDuringOutage(house, "log/pump", expiry);
         if (backFirst) house.faults.relent("submit");
         using pump = (await durable(house, "pump", { expiry })).client;
@@ -93,8 +100,7 @@ overBoth(
   async (
     house,
   ) => {
-    using watcher = await house.client({ clientId: "watcher" });
-    await subscribed(watcher, "plain/pump", 0);
+    using watcher = await readerOn(house, "watcher", "plain/pump", 0);
     await dieDuringOutage(house, "plain/pump", 0, "disk", 0);
     await taken(watcher, "plain/pump", "offline");
     await house.time.pass(3_000);
@@ -159,8 +165,7 @@ for (const topic of ["log/pump", "state/pump", "plain/pump"]) {
     `D19.17 a Will on ${topic} that waits for room does not follow its device's "online"`,
     config,
     async (house) => {
-      using watcher = await house.client({ clientId: "watcher" });
-      await subscribed(watcher, topic);
+      using watcher = await readerOn(house, "watcher", topic);
       await dieAtMaxBytes(house, "random-1", topic);
       const will = { topic, payload: "offline", qos: 1, retain: true };
       using pump = await house.client({ clientId: "random-2", will });
@@ -178,8 +183,7 @@ for (const topic of ["state/pump", "plain/pump"]) {
     `D19.17 a Will that waits for room replaces nobody's newer value of ${topic}`,
     config,
     async (house) => {
-      using watcher = await house.client({ clientId: "watcher" });
-      await subscribed(watcher, topic);
+      using watcher = await readerOn(house, "watcher", topic);
       await dieAtMaxBytes(house, "pump", topic);
       using other = await house.client({ clientId: "without-a-will" });
       house.faults.relent("submit");
@@ -194,8 +198,7 @@ for (const topic of ["state/pump", "plain/pump"]) {
 overBoth("D19.17 a Will that waits for room outlasts another device's news", config, async (
   house,
 ) => {
-  using watcher = await house.client({ clientId: "watcher" });
-  await subscribed(watcher, "log/all");
+  using watcher = await readerOn(house, "watcher", "log/all");
   await dieAtMaxBytes(house, "a", "log/all", "a is offline");
   using b = await house.client({ clientId: "b", will: { topic: "log/all", payload: "b is gone" } });
   house.faults.relent("submit");
@@ -209,8 +212,7 @@ overBoth(
   "D19.17 a short visit of its client ends a Will's wait for room",
   config,
   async (house) => {
-    using watcher = await house.client({ clientId: "watcher" });
-    await subscribed(watcher, "state/#");
+    using watcher = await readerOn(house, "watcher", "state/#");
     for (const id of ["dead", "sleepy"]) await dieAtMaxBytes(house, id, `state/${id}`);
     await left(await house.client({ clientId: "sleepy" }));
     await until("the end", () => house.broker.sessions.get("sleepy") === undefined);
@@ -229,8 +231,7 @@ Deno.test("D19.17 a Will is not repeated in its channel while its table is at ma
   });
   house.providers.get("tables")!.submit = (entry) =>
     queueMicrotask(() => entry.settled(new StorageFailure("full", "at max_bytes")));
-  using watcher = await house.client({ clientId: "watcher" });
-  await subscribed(watcher, "log/pump");
+  using watcher = await readerOn(house, "watcher", "log/pump");
   const will = { topic: "log/pump", payload: "offline", qos: 1 };
   (await house.client({ clientId: "pump", will })).close();
   await taken(watcher, "log/pump", "offline");
@@ -250,10 +251,8 @@ for (const failure of ["full", "disk", "failed"] as const) {
     Deno.test(`D19.17 a retained QoS ${qos} Will comes once, if its write is ${failure}`, async () => {
       await using house = await House.open({ ...config, provider: "sqlite", providerKeys });
       const topic = "plain/pump";
-      using watcher = await house.client({ clientId: "watcher" });
-      await subscribed(watcher, topic, 0);
-      using member = await house.client({ clientId: "member" });
-      await subscribed(member, `$share/group/${topic}`, 0);
+      using watcher = await readerOn(house, "watcher", topic, 0);
+      using member = await readerOn(house, "member", `$share/group/${topic}`, 0);
       const will = { topic, payload: "offline", qos, retain: true };
       const pump = await house.client({ clientId: "pump", will });
       house.faults.refuse("submit", failure);
@@ -263,8 +262,7 @@ for (const failure of ["full", "disk", "failed"] as const) {
         for (const client of [watcher, member]) await taken(client, topic, "offline");
       };
       if (qos === 0) await hear();
-      using late = await house.client({ clientId: "late" });
-      await subscribed(late, topic, 0);
+      using late = await readerOn(house, "late", topic, 0);
       await house.time.pass(2_000);
       await house.settled();
       await roomReturns(house);

@@ -4,6 +4,7 @@ import {
   durable,
   nothingMore,
   published,
+  readerOn,
   subscribed,
   taken,
   takenAll,
@@ -29,10 +30,8 @@ small:
   max_bytes: 60
 `;
 
-async function watching(house: House, topic: string): Promise<WireClient> {
-  const client = await house.client({ clientId: `watch ${topic}` });
-  await subscribed(client, topic, 2);
-  return client;
+function watching(house: House, topic: string): Promise<WireClient> {
+  return readerOn(house, `watch ${topic}`, topic, 2);
 }
 
 rules("Wills", {
@@ -88,8 +87,7 @@ rules("Wills", {
     });
     armed.close();
     await house.away("d19.5");
-    using worker = await house.client({ clientId: "d19.5k" });
-    await subscribed(worker, "$saguin/queue/jobs");
+    using worker = await readerOn(house, "d19.5k", "$saguin/queue/jobs");
     await house.time.pass(200);
     const job = await taken(worker, "jobs/d19.5", "will");
     assert.deepEqual([job.retain, property(job, "saguin-attempt")], [false, ["1"]]);

@@ -194,8 +194,7 @@ Deno.test("L8 a queue is named, blocked and recovers; a lower limit opens all da
     const device = { clientId: "device", ...DURABLE };
     {
       using client = await WireClient.connected(target.mqtt, device);
-      await client.subscribe({ subscriptions: [{ filter: "readings/#", qos: 1 }] });
-      await client.expectSuback(1, [1]);
+      await subscribed(client, "readings/#");
       await client.disconnect();
       using publisher = await WireClient.connected(target.mqtt);
       await publisher.publish({ topic: "readings/a", payload: "kept", qos: 1, packetId: 1 });
