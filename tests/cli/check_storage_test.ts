@@ -3,14 +3,9 @@ import { readArguments } from "../../src/cli/arguments.ts";
 import { checkStorage } from "../../src/cli/storage/check_storage.ts";
 import { snapshotsToSqlite } from "../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { Dice } from "../storage/conformance/random_steps.ts";
-import {
-  drawState,
-  inDirectory,
-  RecordedReport,
-  STAMP,
-  writeSnapshots,
-} from "../storage/migrate/support.ts";
+import { drawState, RecordedReport, STAMP, writeSnapshots } from "../storage/migrate/support.ts";
 import { forgetChecksums, openDatabase } from "../support/database.ts";
+import { inDirectory } from "../support/test_folder.ts";
 
 async function run(path: string) {
   const outcome = { stdout: "", stderr: "" };

@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { Installed } from "../mosquitto/installed.ts";
-import { inDirectory, soundState, writeSnapshots } from "../storage/migrate/support.ts";
+import { soundState, writeSnapshots } from "../storage/migrate/support.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
 import { zeroPage } from "../support/database.ts";
 import { killedAt, stepsOf } from "../support/killed_command.ts";
+import { inDirectory } from "../support/test_folder.ts";
 import { WireClient } from "../support/wire.ts";
 
 const [USER, GROUP] = [65_534, 65_533];

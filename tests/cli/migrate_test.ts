@@ -3,7 +3,8 @@ import { readArguments } from "../../src/cli/arguments.ts";
 import { migrate } from "../../src/cli/storage/migrate.ts";
 import { ProgressLine } from "../../src/cli/storage/progress_line.ts";
 import { Dice } from "../storage/conformance/random_steps.ts";
-import { drawState, inDirectory, writeSnapshots } from "../storage/migrate/support.ts";
+import { drawState, writeSnapshots } from "../storage/migrate/support.ts";
+import { inDirectory } from "../support/test_folder.ts";
 
 type Flag = "snapshots-to-sqlite" | "sqlite-to-snapshots";
 

@@ -1,14 +1,6 @@
 import assert from "node:assert/strict";
 import { removePidFile, writePidFile } from "../../src/server/pid_file.ts";
-
-function inDirectory(test: (directory: string) => void): void {
-  const directory = Deno.makeTempDirSync();
-  try {
-    test(directory);
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-}
+import { inDirectory } from "../support/test_folder.ts";
 
 Deno.test("the pid file holds the process id and goes at a clean stop", () =>
   inDirectory((directory) => {

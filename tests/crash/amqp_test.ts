@@ -141,15 +141,11 @@ class Worker {
 
 /** Bodies of a queue in the order of their positions. */
 function stored(database: string, queue: string): string[] {
-  const reader = openDatabase(database, { readOnly: true });
-  try {
-    return reader.prepare(
-      "SELECT CAST(body AS TEXT) AS body FROM amqp_msg JOIN amqp_queue ON id = queue_id " +
-        "WHERE name = ? ORDER BY seq",
-    ).all(queue).map(({ body }) => body as string);
-  } finally {
-    reader.close();
-  }
+  using reader = openDatabase(database, { readOnly: true });
+  return reader.prepare(
+    "SELECT CAST(body AS TEXT) AS body FROM amqp_msg JOIN amqp_queue ON id = queue_id " +
+      "WHERE name = ? ORDER BY seq",
+  ).all(queue).map(({ body }) => body as string);
 }
 
 function check(
@@ -197,15 +193,11 @@ const MS = 1_000_000;
 
 /** Unix ms at which the Will of `client` is due; 0 while it does not wait. */
 function willDue(database: string, client: string): number {
-  const reader = openDatabase(database, { readOnly: true });
-  try {
-    const row = reader.prepare(
-      `SELECT will_due / ${MS} AS due FROM sessions WHERE client = ?`,
-    ).get(client);
-    return row?.due as number | undefined ?? 0;
-  } finally {
-    reader.close();
-  }
+  using reader = openDatabase(database, { readOnly: true });
+  const row = reader.prepare(
+    `SELECT will_due / ${MS} AS due FROM sessions WHERE client = ?`,
+  ).get(client);
+  return row?.due as number | undefined ?? 0;
 }
 
 Deno.test("a Will that fell due between a kill -9 and the next start is in its queue", async () => {

@@ -1,10 +1,10 @@
 /** Migrations onto a disk that has room for some of the channels only. */
 import assert from "node:assert/strict";
 import { appendRow, message, publish, testProvider } from "../storage/sqlite/support/provider.ts";
-import { inDirectory } from "../storage/migrate/support.ts";
 import { outcomeOf } from "../support/in_process.ts";
 import { typed } from "../support/shell_broker.ts";
 import { SmallDisk } from "../support/small_disk.ts";
+import { inDirectory } from "../support/test_folder.ts";
 
 /** Makes `source.db` and `snapshots`. Their large channel comes between two small ones. */
 async function makeSources(path: string): Promise<void> {

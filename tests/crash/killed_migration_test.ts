@@ -4,7 +4,6 @@ import { existsSync, readdirSync } from "node:fs";
 import { Installed } from "../mosquitto/installed.ts";
 import {
   contents,
-  inDirectory,
   readSnapshots,
   rowsOf,
   soundState,
@@ -15,6 +14,7 @@ import { killedAt, stepsOf } from "../support/killed_command.ts";
 import { outcomeOf } from "../support/in_process.ts";
 import { freePort } from "../support/ports.ts";
 import { seeded } from "../support/random.ts";
+import { inDirectory } from "../support/test_folder.ts";
 import {
   type Destination,
   expectRefusedOrWhole,

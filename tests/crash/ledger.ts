@@ -118,12 +118,8 @@ export class Ledger {
   }
 
   #read<T>(use: (database: DatabaseSync) => T): T {
-    const database = openDatabase(this.path, { readOnly: true });
-    try {
-      return use(database);
-    } finally {
-      database.close();
-    }
+    using database = openDatabase(this.path, { readOnly: true });
+    return use(database);
   }
 }
 

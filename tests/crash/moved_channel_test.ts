@@ -34,21 +34,17 @@ async function publish(broker: BrokerProcess, ...payloads: string[]): Promise<vo
 
 /** The channels of a database without the broker's own logs, and the payloads of `plant` by offset. */
 function stored(path: string): { readonly channels: string[]; readonly plant: string[] } {
-  const database = openDatabase(path, { readOnly: true });
-  try {
-    const channels = database.prepare("SELECT name FROM channels WHERE next > 1 ORDER BY name");
-    const records = database.prepare(
-      "SELECT offset, payload FROM records WHERE channel = 'plant' ORDER BY offset",
-    );
-    return {
-      channels: channels.all().map(({ name }) => String(name)).filter((name) => /^\w/.test(name)),
-      plant: records.all().map(({ offset, payload }) =>
-        `${offset}:${new TextDecoder().decode(payload as Uint8Array)}`
-      ),
-    };
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(path, { readOnly: true });
+  const channels = database.prepare("SELECT name FROM channels WHERE next > 1 ORDER BY name");
+  const records = database.prepare(
+    "SELECT offset, payload FROM records WHERE channel = 'plant' ORDER BY offset",
+  );
+  return {
+    channels: channels.all().map(({ name }) => String(name)).filter((name) => /^\w/.test(name)),
+    plant: records.all().map(({ offset, payload }) =>
+      `${offset}:${new TextDecoder().decode(payload as Uint8Array)}`
+    ),
+  };
 }
 
 Deno.test("a channel lives in one provider: pointed at another it begins anew, pointed back it goes on", async () => {

@@ -5,6 +5,7 @@ import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import { readPasswordFile } from "../../src/auth/password_file.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
 import { freePort } from "../support/ports.ts";
+import { inDirectory } from "../support/test_folder.ts";
 import { until, within } from "../support/wait.ts";
 
 const SAGUIN = fileURLToPath(new URL("../../bin/saguin", import.meta.url));
@@ -39,15 +40,6 @@ async function run(
     "",
   );
   return { code: output.code, text };
-}
-
-async function inDirectory(test: (directory: string) => Promise<void>): Promise<void> {
-  const directory = await Deno.makeTempDir();
-  try {
-    await test(directory);
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
 }
 
 for (const form of ["sha512-pbkdf2", "sha512"]) {

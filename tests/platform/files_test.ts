@@ -5,15 +5,7 @@ import {
   replaceFile,
   syncDirectory,
 } from "../../src/platform/files.ts";
-
-function inDirectory(test: (directory: string) => void): void {
-  const directory = Deno.makeTempDirSync();
-  try {
-    test(directory);
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-}
+import { inDirectory } from "../support/test_folder.ts";
 
 const BYTES = new TextEncoder().encode("new");
 

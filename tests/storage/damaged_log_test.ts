@@ -9,7 +9,7 @@ import { isEmptied } from "../../src/storage/damage/files/log_file.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { openDatabase } from "../support/database.ts";
 import { InProcessServer } from "../support/server.ts";
-import { inDirectory } from "./migrate/support.ts";
+import { inDirectory } from "../support/test_folder.ts";
 
 const [HEADER, FRAME] = [32, 24 + 512];
 const [MINUTE, HOUR] = [60_000, 3_600_000];

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { warnOfDamagedLog } from "../../src/storage/damage/salvage/damaged_file.ts";
 import { RecordingLog } from "../broker/rig.ts";
 import { openDatabase } from "../support/database.ts";
-import { inDirectory } from "./migrate/support.ts";
+import { inDirectory } from "../support/test_folder.ts";
 
 const [HEADER, FRAME_HEADER, PAGE] = [32, 24, 512];
 

@@ -7,7 +7,7 @@ import {
 } from "../../src/storage/damage/recovery/recovery.ts";
 import { settleSwap } from "../../src/storage/damage/recovery/swap.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
-import { inDirectory } from "./migrate/support.ts";
+import { inDirectory } from "../support/test_folder.ts";
 
 const HOUR = 3_600_000;
 

@@ -262,12 +262,8 @@ export class House implements AsyncDisposable {
 
   /** Rows of the database as an operator would see them. SQLite only. */
   rows(sql: string, ...values: (string | number)[]): Record<string, unknown>[] {
-    const database = openDatabase(this.#database, { readOnly: true });
-    try {
-      return database.prepare(sql).all(...values).map((row) => ({ ...row }));
-    } finally {
-      database.close();
-    }
+    using database = openDatabase(this.#database, { readOnly: true });
+    return database.prepare(sql).all(...values).map((row) => ({ ...row }));
   }
 
   /** Log lines of a level that say `msg`. */

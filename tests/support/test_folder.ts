@@ -9,3 +9,13 @@ export function testFolder(): string {
   Deno.mkdirSync(PARENT, { recursive: true });
   return Deno.makeTempDirSync({ dir: PARENT });
 }
+
+/** Gives `use` an empty folder among the system's temporary files, and deletes it afterwards. */
+export async function inDirectory(use: (path: string) => unknown): Promise<void> {
+  const path = await Deno.makeTempDir();
+  try {
+    await use(path);
+  } finally {
+    await Deno.remove(path, { recursive: true });
+  }
+}

@@ -82,10 +82,6 @@ export async function diesAt(
 
 /** Rows of its database, whether it runs or not. */
 export function rows(broker: BrokerProcess, sql: string): Record<string, unknown>[] {
-  const database = openDatabase(broker.database, { readOnly: true });
-  try {
-    return database.prepare(sql).all().map((row) => ({ ...row }));
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(broker.database, { readOnly: true });
+  return database.prepare(sql).all().map((row) => ({ ...row }));
 }

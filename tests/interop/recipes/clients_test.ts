@@ -21,12 +21,8 @@ async function publish(broker: BrokerProcess, topic: string, payload: string): P
 }
 
 function rows(broker: BrokerProcess, query: string) {
-  const database = openDatabase(`${broker.directory}/run/quickstart.db`, { readOnly: true });
-  try {
-    return database.prepare(query).all();
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(`${broker.directory}/run/quickstart.db`, { readOnly: true });
+  return database.prepare(query).all();
 }
 
 Deno.test("the dashboard shows the state, its changes and its deletions in Chromium", async () => {

@@ -13,9 +13,9 @@ import {
   STORES,
   submit,
 } from "../conformance/subject.ts";
-import { inDirectory } from "../migrate/support.ts";
 import { session } from "../snapshot/fixture.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import { check } from "./support.ts";
 import { forgetChecksums, openDatabase } from "../../support/database.ts";
 

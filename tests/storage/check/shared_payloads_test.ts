@@ -4,9 +4,10 @@ import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
 import { referenceOf, sharedPayloadOf } from "../../../src/storage/logs/shared_payload.ts";
 import { openDatabase } from "../../support/database.ts";
 import { appended, message, STORES, submit } from "../conformance/subject.ts";
-import { inDirectory, writeSnapshots } from "../migrate/support.ts";
+import { writeSnapshots } from "../migrate/support.ts";
 import { session } from "../snapshot/fixture.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import { check } from "./support.ts";
 
 const COPY = message("firmware", "x", { onlyFor: "c", qos: 1 });

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { forgetChecksums, openDatabase } from "../../support/database.ts";
 import { STORES } from "../conformance/subject.ts";
-import { inDirectory } from "../migrate/support.ts";
 import { withProvider } from "../sqlite/support/provider.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import { fillSite, SITE } from "./site.ts";
 import { check } from "./support.ts";
 

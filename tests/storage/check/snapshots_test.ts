@@ -5,8 +5,9 @@ import type { ChannelSnapshot, ProviderState } from "../../../src/storage/memory
 import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 import { type Deliveries, Dice, draw } from "../conformance/random_steps.ts";
 import { message } from "../conformance/subject.ts";
-import { contents, inDirectory, STAMP, writeSnapshots } from "../migrate/support.ts";
+import { contents, STAMP, writeSnapshots } from "../migrate/support.ts";
 import { flipped, session, SnapshotFixture } from "../snapshot/fixture.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import { check } from "./support.ts";
 
 const STEPS = 300;

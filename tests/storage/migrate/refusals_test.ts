@@ -6,10 +6,10 @@ import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapsh
 import { Dice } from "../conformance/random_steps.ts";
 import { flipped } from "../snapshot/fixture.ts";
 import { appendRow, message, publish, testProvider } from "../sqlite/support/provider.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import {
   contents,
   drawState,
-  inDirectory,
   movable,
   readSnapshots,
   RecordedReport,

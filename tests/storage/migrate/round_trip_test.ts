@@ -13,10 +13,10 @@ import { STORES } from "../conformance/subject.ts";
 import { check } from "../check/support.ts";
 import { session, SnapshotFixture } from "../snapshot/fixture.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import {
   contents,
   drawState,
-  inDirectory,
   movable,
   readSnapshots,
   RecordedReport,

@@ -25,16 +25,6 @@ import { openDatabase } from "../../support/database.ts";
 
 export const STAMP = { revision: "0123456789ab", now: 1_767_225_600_000_000_000n };
 
-/** Runs `use` in a directory of its own. */
-export async function inDirectory(use: (path: string) => Promise<void>): Promise<void> {
-  const path = await Deno.makeTempDir({ prefix: "saguin-migrate-" });
-  try {
-    await use(path);
-  } finally {
-    await Deno.remove(path, { recursive: true });
-  }
-}
-
 export class RecordedReport implements MigrationReport {
   readonly files: string[] = [];
   readonly failures: string[] = [];
@@ -266,19 +256,15 @@ export function movable(state: ProviderState): Map<string, ChannelSnapshot> {
 
 /** Every row of every table, in key order, but for `meta`. */
 export function rowsOf(path: string): Record<string, unknown[]> {
-  const database = openDatabase(path, { readOnly: true });
-  try {
-    const rows: Record<string, unknown[]> = {};
-    for (const table of TABLE_NAMES) {
-      if (table === "meta") continue;
-      const select = database.prepare(`SELECT * FROM ${table} ORDER BY 1, 2`);
-      select.setReadBigInts(true);
-      rows[table] = select.all().map((row) => ({ ...row }));
-    }
-    return rows;
-  } finally {
-    database.close();
+  using database = openDatabase(path, { readOnly: true });
+  const rows: Record<string, unknown[]> = {};
+  for (const table of TABLE_NAMES) {
+    if (table === "meta") continue;
+    const select = database.prepare(`SELECT * FROM ${table} ORDER BY 1, 2`);
+    select.setReadBigInts(true);
+    rows[table] = select.all().map((row) => ({ ...row }));
   }
+  return rows;
 }
 
 /** Names, lengths and contents of a directory's files: what "not touched" means. */

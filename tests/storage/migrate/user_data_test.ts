@@ -10,7 +10,8 @@ import { tablesHaveUserData } from "../../../src/storage/migrate/steps/user_data
 import { OPERATIONS_NOTES, retainedText, USER_NOTES } from "../../../src/storage/notes/rows.ts";
 import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import { openDatabase } from "../../support/database.ts";
-import { inDirectory, readSnapshots, RecordedReport, STAMP, writeSnapshots } from "./support.ts";
+import { inDirectory } from "../../support/test_folder.ts";
+import { readSnapshots, RecordedReport, STAMP, writeSnapshots } from "./support.ts";
 import { leaveOnlyNotes } from "./unused_broker.ts";
 
 const NOTHING = { moved: 0, sessions: false, failed: 0 };

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
+import { inDirectory } from "../../support/test_folder.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";
 import { live, shown, SnapshotFixture } from "./fixture.ts";
 
@@ -21,15 +22,6 @@ function cut(directory: ForgetfulDirectory, how: Cut): void {
   else directory.powerCut(how === "power cut, names kept");
 }
 
-async function inDirectory(test: (path: string) => Promise<void>): Promise<void> {
-  const path = await Deno.makeTempDir({ prefix: "saguin-snapshot-" });
-  try {
-    await test(path);
-  } finally {
-    await Deno.remove(path, { recursive: true });
-  }
-}
-
 /** Moments at which the files say they were written; 0n: the file is not there. */
 function moments(directory: ForgetfulDirectory, files: readonly string[]): Map<string, bigint> {
   return new Map(files.map((file) => {
@@ -38,17 +30,23 @@ function moments(directory: ForgetfulDirectory, files: readonly string[]): Map<s
   }));
 }
 
-/**
- * Two runs; the second dies in its stop at call `dies`. What the third run finds is checked against what
- * the files on the disk say of themselves. False when the stop was over before that call.
- */
-async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean> {
+/** Lets a first run store data and stop. `before` is what it held. */
+async function stoppedOnce(path: string) {
   const fixture = new SnapshotFixture();
   const directory = new ForgetfulDirectory(path);
   const first = await fixture.start(directory);
   await live(first, "a");
   const before = await shown(first);
   await fixture.stop(first);
+  return { fixture, directory, before };
+}
+
+/**
+ * Two runs; the second dies in its stop at call `dies`. What the third run finds is checked against what
+ * the files on the disk say of themselves. False when the stop was over before that call.
+ */
+async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean> {
+  const { fixture, directory, before } = await stoppedOnce(path);
   const firstStop = fixture.now;
   directory.trace.length = 0;
 
@@ -116,12 +114,7 @@ for (const how of ["killed", "power cut", "power cut, names kept"] as const) {
 
 Deno.test("Y1 a run that never stops leaves what the last graceful stop left", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    const before = await shown(first);
-    await fixture.stop(first);
+    const { fixture, directory, before } = await stoppedOnce(path);
     const second = await fixture.start(directory.clone());
     await live(second, "b");
     await fixture.stop(second);
@@ -154,12 +147,7 @@ Deno.test("Y9 the first stop ever, dead after its manifest: what it lists is war
 
 Deno.test("Y10 writes that fail are all reported, and their predecessors stay", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    const before = await shown(first);
-    await fixture.stop(first);
+    const { fixture, directory, before } = await stoppedOnce(path);
     const second = await fixture.start(directory);
     await live(second, "b");
     const after = await shown(second);
@@ -195,12 +183,7 @@ Deno.test("Y10 writes that fail are all reported, and their predecessors stay", 
 
 Deno.test("S63 Y8 where the log cannot be written the sessions are not, and the start goes on", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    const before = await shown(first);
-    await fixture.stop(first);
+    const { fixture, directory, before } = await stoppedOnce(path);
     const second = await fixture.start(directory);
     await live(second, "b");
     directory.trace.length = 0;
@@ -217,11 +200,7 @@ Deno.test("S63 Y8 where the log cannot be written the sessions are not, and the 
 
 Deno.test("a manifest that cannot be written is reported, and everything else is written", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    await fixture.stop(first);
+    const { fixture, directory } = await stoppedOnce(path);
     const second = await fixture.start(directory);
     await live(second, "b");
     const after = await shown(second);
@@ -238,12 +217,7 @@ Deno.test("a manifest that cannot be written is reported, and everything else is
 
 Deno.test("Y11 S63 S69 S70 a stop writes in its order, four files at a time", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    const before = await shown(first);
-    await fixture.stop(first);
+    const { fixture, directory, before } = await stoppedOnce(path);
     const { trace } = directory;
     assert.deepEqual(trace.slice(0, 6), [
       "create saguin.manifest.tmp",
@@ -274,11 +248,7 @@ Deno.test("Y11 S63 S69 S70 a stop writes in its order, four files at a time", ()
 
 Deno.test("a clock that went back does not make a stop look older than the one before", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    await fixture.stop(first);
+    const { fixture, directory } = await stoppedOnce(path);
     const firstStop = fixture.now;
     const second = await fixture.start(directory);
     fixture.now -= 86_400_000_000_000n;
@@ -288,12 +258,7 @@ Deno.test("a clock that went back does not make a stop look older than the one b
 
 Deno.test("S67 Y14 a channel that was away for one stop comes back without its holds", () =>
   inDirectory(async (path) => {
-    const fixture = new SnapshotFixture();
-    const directory = new ForgetfulDirectory(path);
-    const first = await fixture.start(directory);
-    await live(first, "a");
-    const before = await shown(first);
-    await fixture.stop(first);
+    const { fixture, directory, before } = await stoppedOnce(path);
     const second = await fixture.start(directory, [{ channel: "audit", kind: "append" }]);
     assert.deepEqual(fixture.said(), []);
     await fixture.stop(second);

@@ -20,12 +20,8 @@ function* sources(directory: string): Generator<string> {
 }
 
 function rowsOf(file: string, sql: string): unknown[] {
-  const database = openDatabase(file, { readOnly: true });
-  try {
-    return database.prepare(sql).all().map((row) => Object.values(row));
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(file, { readOnly: true });
+  return database.prepare(sql).all().map((row) => Object.values(row));
 }
 
 Deno.test("the runtime's own SQLite has what the file needs", () =>

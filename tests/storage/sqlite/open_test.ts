@@ -36,12 +36,8 @@ async function refusal(
 }
 
 function query(filePath: string, sql: string): Record<string, unknown>[] {
-  const database = openDatabase(filePath);
-  try {
-    return database.prepare(sql).all();
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(filePath);
+  return database.prepare(sql).all();
 }
 
 Deno.test("a new file has its tables, all STRICT, at user_version 23", () =>

@@ -119,30 +119,26 @@ Deno.test("X32 whatever of the log a power cut leaves, a prefix of the commits i
 
 /** The next offset, with every record between floor and it there under the number it was sent with. */
 function nextOf(file: string): number {
-  const database = openDatabase(file);
-  try {
-    const tables = database.prepare("SELECT count(*) AS n FROM sqlite_schema").get()!.n;
-    if (tables === 0) return 1;
-    const row = database.prepare("SELECT next, floor FROM channels WHERE name = 'events'").get();
-    if (row === undefined) return 1;
-    const records = database.prepare(
-      "SELECT offset, CAST(payload AS TEXT) AS text FROM records WHERE channel = 'events' " +
-        "ORDER BY offset",
-    ).all();
-    const offsets = records.map(({ offset }) => offset as number);
-    assert.deepEqual(
-      offsets,
-      Array.from(
-        { length: (row.next as number) - (row.floor as number) },
-        (_, i) => (row.floor as number) + i,
-      ),
-    );
-    const sent = records.map(({ text }) => Number.parseInt(text as string));
-    assert.deepEqual(sent, offsets, "each record under the offset it was answered with");
-    return row.next as number;
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(file);
+  const tables = database.prepare("SELECT count(*) AS n FROM sqlite_schema").get()!.n;
+  if (tables === 0) return 1;
+  const row = database.prepare("SELECT next, floor FROM channels WHERE name = 'events'").get();
+  if (row === undefined) return 1;
+  const records = database.prepare(
+    "SELECT offset, CAST(payload AS TEXT) AS text FROM records WHERE channel = 'events' " +
+      "ORDER BY offset",
+  ).all();
+  const offsets = records.map(({ offset }) => offset as number);
+  assert.deepEqual(
+    offsets,
+    Array.from(
+      { length: (row.next as number) - (row.floor as number) },
+      (_, i) => (row.floor as number) + i,
+    ),
+  );
+  const sent = records.map(({ text }) => Number.parseInt(text as string));
+  assert.deepEqual(sent, offsets, "each record under the offset it was answered with");
+  return row.next as number;
 }
 
 function removeIfThere(path: string): void {

@@ -74,12 +74,8 @@ Deno.test("D11.46 a Will that the start publishes reaches the placed subscriber"
 /** Runs a statement on the file of a stopped broker. */
 async function query(house: House, sql: string) {
   await house.stop();
-  const database = openDatabase(house.database);
-  try {
-    return database.prepare(sql).all();
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(house.database);
+  return database.prepare(sql).all();
 }
 
 const NOTES = "SELECT 1 FROM latest_values WHERE channel = '$saguin/readers'";

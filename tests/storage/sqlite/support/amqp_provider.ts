@@ -47,12 +47,8 @@ export async function openProvider(
     },
     close,
     rows(sql) {
-      const database = openDatabase(filePath, { readOnly: true });
-      try {
-        return database.prepare(sql).all().map((row) => ({ ...row }));
-      } finally {
-        database.close();
-      }
+      using database = openDatabase(filePath, { readOnly: true });
+      return database.prepare(sql).all().map((row) => ({ ...row }));
     },
     async [Symbol.asyncDispose]() {
       await close();
