@@ -158,7 +158,7 @@ export class DurableReader {
 }
 
 /** What came within a short while, perhaps nothing: `halt` is seen although nobody publishes. */
-async function some(client: WireClient): Promise<ServerPacket[]> {
+export async function some(client: WireClient): Promise<ServerPacket[]> {
   try {
     return await client.some(GLANCE_MS);
   } catch (error) {

@@ -4,7 +4,7 @@ import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { subscribed } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 import { type Received, WireClient } from "../support/wire.ts";
-import { label, resumed } from "./household.ts";
+import { label, resumed, worker } from "./household.ts";
 import { diesAt, killable, killableCommand, rows } from "./support/killable_broker.ts";
 
 const CHANNELS = `events:
@@ -174,12 +174,6 @@ async function put(port: number, name: string): Promise<void> {
   await client.publish({ topic: `jobs/${name}`, payload: name, qos: 1, packetId: 1 });
   await client.expectPuback(1);
   await client.disconnect();
-}
-
-async function worker(port: number): Promise<WireClient> {
-  const client = await WireClient.connected(port, { clientId: "worker" });
-  await subscribed(client, "$saguin/queue/jobs");
-  return client;
 }
 
 function answer(worker: WireClient, offer: Received<"publish">, verdict: string, packetId = 9) {

@@ -9,11 +9,11 @@ import {
   join,
   type ServerPacket,
 } from "../support/mqtt_bytes.ts";
-import { type Received, Silence, WireClient } from "../support/wire.ts";
+import { type Received, WireClient } from "../support/wire.ts";
+import { some } from "./durable_reader.ts";
 import { cutOff } from "./publisher.ts";
 
 const SESSION_EXPIRY_S = 3_600;
-const GLANCE_MS = 50;
 
 /** Connects `clientId`, whose session must be there iff `known`; undefined: it may be. */
 async function resumed(
@@ -30,16 +30,6 @@ async function resumed(
   const { sessionPresent } = await client.expectConnack();
   if (known !== undefined) assert.equal(sessionPresent, known, `Session Present of ${clientId}`);
   return client;
-}
-
-/** What came within a short while, perhaps nothing. */
-async function some(client: WireClient): Promise<ServerPacket[]> {
-  try {
-    return await client.some(GLANCE_MS);
-  } catch (error) {
-    if (error instanceof Silence) return [];
-    throw error;
-  }
 }
 
 /** How far a subscriber goes with what it gets: "half" is PUBREC and no PUBCOMP. */

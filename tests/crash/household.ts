@@ -61,7 +61,7 @@ export async function publishAll(
   await client.disconnect();
 }
 
-async function worker(port: number): Promise<WireClient> {
+export async function worker(port: number): Promise<WireClient> {
   const client = await WireClient.connected(port, { clientId: "worker" });
   await subscribed(client, "$saguin/queue/jobs");
   return client;

@@ -14,6 +14,7 @@ import {
 import { Certified } from "../support/certificates.ts";
 import { ask, basic, RawHttp } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
+import { write } from "../support/tls_listeners.ts";
 import { until } from "../support/wait.ts";
 
 const AUTHORITY = Certified.authority("plant");
@@ -39,12 +40,6 @@ function overTls(
     socket.on("close", () => resolve(text === "" ? "refused" : Number(text.slice(9, 12))));
     socket.write(`GET ${path} HTTP/1.1\r\nHost: ops\r\nConnection: close\r\n${headers}\r\n`);
   });
-}
-
-function write(place: Place, name: string, text: string): string {
-  const path = `${place.directory}/${name}`;
-  Deno.writeTextFileSync(path, text);
-  return path;
 }
 
 function tlsBlock(place: Place, certified: Certified, more = ""): string {

@@ -2,12 +2,7 @@ import assert from "node:assert/strict";
 import { Pattern, ties } from "../../../src/auth/acl/pattern.ts";
 import { seeded } from "../../support/random.ts";
 import { atOnce } from "../../../src/platform/async/steps.ts";
-
-/** The same by a regular expression. */
-function plainMatches(pattern: string, name: string): boolean {
-  const escaped = pattern.split("*").map((piece) => piece.replace(/[.*+?^${}()|[\]\\]/g, "\\$&"));
-  return new RegExp(`^${escaped.join(".*")}$`, "su").test(name);
-}
+import { globMatches } from "./oracle.ts";
 
 Deno.test("02b 7.4 a star is any run of characters, none included", () => {
   const table: readonly (readonly [string, string, boolean])[] = [
@@ -47,7 +42,7 @@ Deno.test("02b 7.4 patterns match as the regular expressions they stand for", ()
     const name = some("aab", 9);
     assert.equal(
       new Pattern(pattern).matches(name),
-      plainMatches(pattern, name),
+      globMatches(pattern, name),
       `${pattern} ${name}`,
     );
   }

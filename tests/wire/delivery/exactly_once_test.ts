@@ -1,5 +1,6 @@
 /** QoS 2 publishes from clients, from PUBREC to PUBCOMP and over every restart. */
 import assert from "node:assert/strict";
+import { CHANNELS as USUAL_CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   durableOn,
@@ -15,16 +16,7 @@ import { encodePingreq, encodePubrel } from "../../support/mqtt_bytes.ts";
 import { join } from "../../support/mqtt_pieces.ts";
 import { until } from "../../support/wait.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
+const CHANNELS = `${USUAL_CHANNELS}
 small:
   type: append
   filter: small/#

@@ -1,5 +1,6 @@
 /** Wills. */
 import assert from "node:assert/strict";
+import { CHANNELS as USUAL_CHANNELS } from "../../support/channels.ts";
 import {
   durable,
   nothingMore,
@@ -14,16 +15,7 @@ import { encodeDisconnect, type Pair } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
-const CHANNELS = `
-log:
-  type: append
-  filter: log/#
-values:
-  type: latest
-  filter: values/#
-jobs:
-  type: queue
-  filter: jobs/#
+const CHANNELS = `${USUAL_CHANNELS}
 small:
   type: append
   filter: small/#
