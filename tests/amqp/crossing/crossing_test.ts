@@ -347,6 +347,8 @@ Deno.test("D8.20 a retried PUBREL leaves one copy in a queue of another provider
     provider: "memory",
     otherProviders: ({ database }) => `queues: {type: sqlite, file_path: ${database}}`,
     amqp: "storage: queues",
+    // Otherwise the broker would repeat the release itself, and refuse nothing.
+    mqtt: "wait_for_storage: false",
   });
   using worker = await bound(house, "all", "#");
   const session = { clientId: "w", cleanStart: false, properties: { sessionExpiry: 600 } };
