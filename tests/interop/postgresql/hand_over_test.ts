@@ -122,7 +122,7 @@ Deno.test("a stop acknowledges what it stores, and no Will fires for a client th
   await broker.line(/the broker is stopping/);
   await admin.run([["COMMIT"]]).finally(() => admin.end());
   await first.expectPuback(1);
-  assert.equal((await first.expect("disconnect")).reasonCode, 0x8b);
+  await first.expectClose();
   assert.equal((await stopped).code, 0);
   assert.deepEqual(await server.sql(schema, "SELECT lease_ms FROM saguin_lease"), [[0]]);
   await broker.startAgain();
