@@ -47,7 +47,7 @@ export type RecordRow =
     readonly kind: "set";
     readonly store: LatestStore;
     readonly message: BorrowedMessage;
-    /** True in an entry's first row if a full database may use its reserved space for the entry. */
+    /** True in an entry's first row if a full provider may use its reserved space for the entry. */
     readonly usesReserve?: boolean;
     offset: Offset;
   }

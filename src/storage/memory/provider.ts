@@ -346,12 +346,16 @@ export class MemoryProvider implements Provider {
       if (refusal !== undefined) return refusal;
       growth += store.growth(message, bytes);
     }
-    const isOfAlerts = rows[0]?.kind === "retain" && rows[0].usesAlertsShare;
-    const ofReserve = isOfAlerts ? alertsShareOf(this.options.reserveBytes) : 0;
-    if (this.#count.charge(growth, freed, ofReserve)) return undefined;
+    if (this.#count.charge(growth, freed, this.#reserveFor(rows[0]))) return undefined;
     this.refusedWrites++;
     this.writeWatcher?.refusedForRoom("limit");
     return new StorageFailure("full", `storage provider ${this.name} is full`);
+  }
+
+  #reserveFor(first: RecordRow | undefined): number {
+    const { reserveBytes } = this.options;
+    if (first?.kind === "set" && first.usesReserve) return reserveBytes;
+    return first?.kind === "retain" && first.usesAlertsShare ? alertsShareOf(reserveBytes) : 0;
   }
 
   #apply(row: RecordRow): void {

@@ -1,8 +1,10 @@
 /** What holds for a wait, whatever it would delete. */
 import assert from "node:assert/strict";
-import { StorageClosed, StorageFailure } from "../../../src/storage/contract.ts";
+import { BROADCAST_LOG, StorageClosed, StorageFailure } from "../../../src/storage/contract.ts";
+import { LIMIT_NOTES } from "../../../src/storage/notes/rows.ts";
 import { HOUR, InProcessServer } from "../../support/server.ts";
-import { sleep } from "../../support/wait.ts";
+import { sleep, until } from "../../support/wait.ts";
+import { subscribeAndLeave } from "../../wire/delivery/passed_sessions.ts";
 
 /** Begins a wait whose owner only counts its calls. */
 function waitIn({ broker }: InProcessServer, owner = {}) {
@@ -101,3 +103,33 @@ Deno.test("a slip that was taken back waits for a whole day when it is made agai
   await restartWith("set: {type: append}");
   assert.ok(server.broker.deletions.leftMs("retained:set") > 23 * HOUR);
 });
+
+for (const provider of ["sqlite", "memory"]) {
+  Deno.test(`the first note of the limits evicts no message at max_bytes (${provider})`, async () => {
+    const channel = (i: number) => `c${i}: {type: append, retention_period: 9d}`;
+    await using server = new InProcessServer({
+      provider,
+      delayDeletions: false,
+      providerKeys: "max_bytes: 1MiB",
+      limits: "max_message_size: 16KiB\nsession_queue_bytes: 512KiB",
+      channels: Array(30).keys().map(channel).toArray().join("\n"),
+    });
+    server.configure({ snapshotDir: server.place.directory });
+    await server.start();
+    await subscribeAndLeave(server, "away", "news");
+    await server.publish(...Array(300).fill(["news", "x".repeat(200)]));
+    const waitingBytes = () => server.broker.providers.get("store").append(BROADCAST_LOG).bytes();
+    const whole = waitingBytes();
+    // Records fill the provider, and then evict just enough of the waiting messages.
+    while (waitingBytes() === whole) await server.publish(["c0/a", "x".repeat(4_000)]);
+    await server.restart();
+    const left = waitingBytes();
+    await server.reload({ delayDeletions: undefined });
+    await until(
+      "the note",
+      () => server.broker.providers.get("store").latest(LIMIT_NOTES).size() > 0,
+    );
+    assert.ok(left > 0);
+    assert.equal(waitingBytes(), left);
+  });
+}
