@@ -56,8 +56,9 @@ export class PacedPublisher extends MqttPublisher {
     return this.#due + super.unfinished;
   }
 
+  /** A device that gets no answer before storage works again must not hold up the others. */
   get awaitsAnswers(): boolean {
-    return this.online && super.unfinished > 0;
+    return this.online && super.unfinished > 0 && !(this.run.ledger.refusing && this.blocked);
   }
 
   override publish(message: Message): void {
