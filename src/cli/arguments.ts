@@ -9,7 +9,7 @@ import {
   type ExportCommand,
   readChannelCommand,
 } from "./channels/arguments.ts";
-import { type Flag, FLAGS } from "./flags.ts";
+import { type Flag, FLAGS, isCommand } from "./flags.ts";
 import { type MigrateCommand, readMigration } from "./storage/migrate_arguments.ts";
 import { type PasswdCommand, readPasswd } from "./passwd_arguments.ts";
 import {
@@ -101,7 +101,7 @@ function command(
 ): Command | { readonly refusal: string } {
   // After --health or --import, --config only names the file.
   const commands = [...given.values()].filter(({ flag }) =>
-    flag.command && !(flag.name === "config" && (given.has("health") || given.has("import")))
+    isCommand(flag) && !(flag.name === "config" && (given.has("health") || given.has("import")))
   );
   if (commands.length > 1) {
     const [first, second] = commands.map(({ flag }) => flag.name);
@@ -219,7 +219,7 @@ function commandToExplain(argv: readonly string[]): string | undefined {
     FLAGS.find(({ name }) => argument.split("=")[0] === `--${name}`)
   )
     .filter((flag) => flag !== undefined).filter(({ name }) => name !== "help");
-  const command = flags.find((flag) => flag.command)?.name ?? flags[0]?.with?.[0];
+  const command = flags.find(isCommand)?.name ?? flags[0]?.with?.[0];
   if (help < 0) return undefined;
   const passwd = args.findIndex((argument) => /^--passwd(=|$)/.test(argument));
   return passwd >= 0 && help > passwd + 2 ? undefined : command;

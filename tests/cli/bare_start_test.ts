@@ -1,7 +1,7 @@
 /** The executable without a configuration file, and `--health`. */
 import assert from "node:assert/strict";
 import { readArguments } from "../../src/cli/arguments.ts";
-import { FLAGS, helpText } from "../../src/cli/flags.ts";
+import { FLAGS, helpText, isCommand } from "../../src/cli/flags.ts";
 import { configurationText, temporaryPlace } from "../support/broker_process.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { FirstHour } from "../support/first_hour.ts";
@@ -115,7 +115,7 @@ Deno.test("--health is 0 for a broker and a standby without an operations listen
 });
 
 Deno.test("each command has a help with examples that are valid command lines", () => {
-  for (const { name } of FLAGS.filter((flag) => flag.command && flag.name !== "help")) {
+  for (const { name } of FLAGS.filter((flag) => isCommand(flag) && flag.name !== "help")) {
     assert.deepEqual(readArguments([`--${name}`, "--help"]), { kind: "help", command: name });
     const examples = helpText(name).match(/(?<=^ {2}saguin)[^|\n]*/gm) ?? [];
     assert.notEqual(examples.length, 0, `--${name} has no example in src/cli/examples.ts`);
