@@ -16,11 +16,12 @@ import { Findings } from "../config/yaml/finding.ts";
 import { hidingOutput } from "../platform/text/secret_values.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { writeSize } from "../config/values/units.ts";
-import { type LoadOptions, reason } from "../config/walk.ts";
-import { type Input, LineTooLong } from "./input.ts";
+import { reason } from "../config/walk.ts";
+import { LineTooLong } from "./input.ts";
 import { errorText } from "../platform/log/log.ts";
 import { quoted, visible, visibleJson } from "../platform/text/visible.ts";
 import { atOnce } from "../platform/async/steps.ts";
+import type { Dependencies } from "./main.ts";
 
 export interface AclCommand {
   readonly kind: "acl";
@@ -31,12 +32,7 @@ export interface AclCommand {
   readonly json: boolean;
 }
 
-interface AclStreams {
-  readonly stdout: (text: string) => void;
-  readonly stderr: (text: string) => void;
-  readonly input: Input;
-  readonly options: LoadOptions;
-}
+type AclStreams = Pick<Dependencies, "stdout" | "stderr" | "input" | "options">;
 
 const DONE = 0;
 const REFUSED = 1;

@@ -12,6 +12,7 @@ import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { healthSocketName } from "../server/health_socket.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
+import type { OutputStreams } from "./main.ts";
 
 /** Longer than the broker's own timeout for a `/health` request. */
 const ANSWER_MS = 8_000;
@@ -21,12 +22,7 @@ const LONGEST_ANSWER_BYTES = 4_096;
 
 const REQUEST = "GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
-interface HealthStreams {
-  readonly stdout: (text: string) => void;
-  readonly stderr: (text: string) => void;
-}
-
-export async function health(configuration: Configuration, on: HealthStreams): Promise<number> {
+export async function health(configuration: Configuration, on: OutputStreams): Promise<number> {
   const asked = statusOf(configuration).catch((error) => `no answer: ${reason(error)}`);
   const status = await endsWithin(asked, ANSWER_MS)
     ? await asked

@@ -8,14 +8,10 @@ import { exactTextOf, NOT_TEXT } from "../platform/text/file_text.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { ifThere, overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
-import type { Input } from "./input.ts";
+import type { Dependencies } from "./main.ts";
 import type { PasswdCommand } from "./passwd_arguments.ts";
 
-export interface PasswdStreams {
-  readonly stdout: (text: string) => void;
-  readonly stderr: (text: string) => void;
-  readonly input: Input;
-}
+export type PasswdStreams = Pick<Dependencies, "stdout" | "stderr" | "input">;
 
 const DONE = 0;
 const REFUSED = 1;

@@ -3,12 +3,12 @@ import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { hidingOutput } from "../platform/text/secret_values.ts";
 import { loadConfiguration } from "../config/load.ts";
-import type { LoadOptions } from "../config/walk.ts";
 import { filterFault, isAlert, isPresence, isSystem } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
-import { type Input, LineTooLong } from "./input.ts";
+import { LineTooLong } from "./input.ts";
 import { visible, visibleJson } from "../platform/text/visible.ts";
+import type { Dependencies } from "./main.ts";
 
 export interface RouteCommand {
   readonly kind: "route";
@@ -18,12 +18,7 @@ export interface RouteCommand {
   readonly json: boolean;
 }
 
-interface RouteStreams {
-  readonly stdout: (text: string) => void;
-  readonly stderr: (text: string) => void;
-  readonly input: Input;
-  readonly options: LoadOptions;
-}
+type RouteStreams = Pick<Dependencies, "stdout" | "stderr" | "input" | "options">;
 
 /**
  * One output line of `--route`.

@@ -18,7 +18,7 @@ import { parseNote } from "../../storage/notes/kind.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { CheckStreams } from "../storage/check_storage.ts";
+import type { OutputStreams } from "../main.ts";
 import type { ExportCommand } from "./arguments.ts";
 import { type ExportRange, exportRange, wereHandled } from "./range.ts";
 import { readChannels, type ReadingStreams, snapshotAge } from "./reading.ts";
@@ -30,7 +30,7 @@ const MOST_NAMED = 20;
 /** JSON escapes only the control characters below the space, and a terminal obeys others too. */
 const BEYOND_ASCII = /[\x7f-\uffff]/;
 
-export async function exportChannel(command: ExportCommand, on: CheckStreams): Promise<number> {
+export async function exportChannel(command: ExportCommand, on: OutputStreams): Promise<number> {
   let wanted: RecordRange;
   try {
     wanted = readRecordRange(command, Infinity, clock.wall(), "--");

@@ -39,26 +39,22 @@ export async function importChannel(
   on: Dependencies,
 ): Promise<number> {
   const line = new ProgressLine(on.stderr, Deno.stderr.isTerminal());
-  const warn = (text: string) => {
-    line.clear();
-    on.stderr(`saguin: ${visible(text)}\n`);
-  };
   const channel = configuration.channels.find((each) => each.name === name);
   if (channel === undefined) {
     const known = configuration.channels.map((each) => each.name).join(", ") || "none";
-    warn(`the configuration has no channel ${name}; it has ${known}`);
+    line.say(`the configuration has no channel ${name}; it has ${known}`);
     return 1;
   }
   const settings = configuration.storage.providers.get(channel.storage)!;
   if (settings.type === "memory" && settings.snapshotDir === undefined) {
-    warn(`channel ${name} is in memory without a snapshot_dir, so it would keep nothing`);
+    line.say(`channel ${name} is in memory without a snapshot_dir, so it would keep nothing`);
     return 1;
   }
   const file = new RecordFile(from, new RecordAdmission(configuration, channel));
   const progress = (text: string) => line.show(text);
   let work: ChannelImport | undefined;
   try {
-    await file.check((fault) => warn(`${from}: ${fault}`), progress);
+    await file.check((fault) => line.say(`${from}: ${fault}`), progress);
     work = new ChannelImport(configuration, channel, file, hasNoOverlap, progress);
     const sentences = isDryRun ? await work.dryRun() : await work.run(on);
     line.clear();
@@ -66,14 +62,14 @@ export async function importChannel(
     return 0;
   } catch (error) {
     if (error instanceof StorageFailure) {
-      warn(
+      line.say(
         error.message + (error instanceof StorageHeld ? "; stop the broker for the import" : ""),
       );
-    } else if (error instanceof ImportStopped) warn(`${from}: ${error.message}`);
-    else if (isFileError(error)) warn(`${from}: ${reason(error)}`);
+    } else if (error instanceof ImportStopped) line.say(`${from}: ${error.message}`);
+    else if (isFileError(error)) line.say(`${from}: ${reason(error)}`);
     else throw error;
     if (!isDryRun && work?.summary.records) {
-      warn("some records may be stored; the next import of this file adds only the rest");
+      line.say("some records may be stored; the next import of this file adds only the rest");
     }
     return 1;
   }

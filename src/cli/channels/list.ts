@@ -5,12 +5,15 @@ import type { ChannelCounters, ChannelData } from "../../storage/channels/channe
 import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import { ENTRY_NOUNS } from "../../storage/opening/unconfigured.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { CheckStreams } from "../storage/check_storage.ts";
+import type { OutputStreams } from "../main.ts";
 import type { ChannelsCommand } from "./arguments.ts";
 import { type ListedReader, readersOf } from "./readers.ts";
 import { readChannels, snapshotAge } from "./reading.ts";
 
-export function listChannels({ source, json }: ChannelsCommand, on: CheckStreams): Promise<number> {
+export function listChannels(
+  { source, json }: ChannelsCommand,
+  on: OutputStreams,
+): Promise<number> {
   return readChannels(source, on, async (source, { write, note, progress }) => {
     const channels = [];
     for (const name of await source.names()) {

@@ -1,11 +1,10 @@
 /** What `--channels` and `--export` share: the source, its errors and the standard output. */
 import { errorText } from "../../platform/log/log.ts";
-import { visible } from "../../platform/text/visible.ts";
 import { openChannels, sourceError } from "../../storage/channels/open.ts";
 import type { ChannelData } from "../../storage/channels/channel_data.ts";
 import type { Target } from "../../storage/postgresql/client/connection.ts";
 import { moment } from "../../storage/snapshot/encoding/file_header.ts";
-import type { CheckStreams } from "../storage/check_storage.ts";
+import type { OutputStreams } from "../main.ts";
 import { ProgressLine } from "../storage/progress_line.ts";
 import { namingUnreadableFile } from "../storage/file_error.ts";
 
@@ -28,7 +27,7 @@ export interface ReadingStreams {
 /** Returns the exit code. A closed pipe is no failure, since its reader has all that it wants. */
 export async function readChannels(
   place: string | Target,
-  on: CheckStreams,
+  on: OutputStreams,
   work: (source: ChannelData, streams: ReadingStreams) => Promise<number>,
 ): Promise<number> {
   const line = new ProgressLine(on.stderr, Deno.stderr.isTerminal());
@@ -42,10 +41,7 @@ export async function readChannels(
         throw new OutputFailed(errorText(cause), { cause });
       }
     },
-    note(sentence) {
-      line.clear();
-      on.stderr(`saguin: ${visible(sentence)}\n`);
-    },
+    note: line.say,
     progress: (text) => line.show(text),
   };
   try {

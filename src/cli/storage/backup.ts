@@ -11,8 +11,8 @@ import { ProviderLock } from "../../storage/opening/lock.ts";
 import { sourceDatabase } from "../../storage/migrate/steps/places.ts";
 import { describeLosses, describeNeeds } from "../../storage/damage/salvage/report.ts";
 import { salvage } from "../../storage/damage/salvage/salvage.ts";
-import type { CheckStreams } from "./check_storage.ts";
 import { counted } from "../../platform/text/counted.ts";
+import type { OutputStreams } from "../main.ts";
 import { isFileError, namingUnreadableFile } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 
@@ -41,7 +41,7 @@ const LINE_EVERY_MS = 5_000;
 
 export async function backupCommand(
   { kind, from, to }: BackupCommand,
-  on: CheckStreams & { readonly spawn?: (name: string) => Worker },
+  on: OutputStreams & { readonly spawn?: (name: string) => Worker },
   isTerminal = Deno.stderr.isTerminal(),
 ): Promise<number> {
   if (isPostgresqlUrl(from) || isPostgresqlUrl(to)) {

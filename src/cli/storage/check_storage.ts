@@ -8,21 +8,17 @@ import { FileDirectory } from "../../storage/snapshot/files/directory.ts";
 import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { counted } from "../../platform/text/counted.ts";
+import type { OutputStreams } from "../main.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 import { checkPatiently } from "../../storage/damage/check/lasting_findings.ts";
-
-export interface CheckStreams {
-  readonly stdout: (text: string) => void;
-  readonly stderr: (text: string) => void;
-}
 
 const DONE = 0;
 const FOUND = 1;
 
 export async function checkStorage(
   source: string | Target,
-  on: CheckStreams,
+  on: OutputStreams,
   isTerminal = Deno.stderr.isTerminal(),
 ): Promise<number> {
   const path = typeof source === "string" ? source : `schema ${source.schema}`;

@@ -15,14 +15,10 @@ import { sqliteToSnapshots } from "../../storage/migrate/sqlite_to_snapshots.ts"
 import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/files/file_names.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../../platform/text/counted.ts";
+import type { OutputStreams } from "../main.ts";
 import { isFileError } from "./file_error.ts";
 import type { MigrateCommand } from "./migrate_arguments.ts";
 import { ProgressLine } from "./progress_line.ts";
-
-export interface MigrateStreams {
-  readonly stdout: (text: string) => void;
-  readonly stderr: (text: string) => void;
-}
 
 const DONE = 0;
 const REFUSED = 1;
@@ -30,14 +26,10 @@ const REFUSED = 1;
 /** Returns the exit code: 0 if there was data and all of it was moved, otherwise 1. */
 export async function migrate(
   { flag, from, into }: MigrateCommand,
-  on: MigrateStreams,
+  on: OutputStreams,
   isTerminal = Deno.stderr.isTerminal(),
 ): Promise<number> {
   const line = new ProgressLine(on.stderr, isTerminal);
-  const say = (text: string) => {
-    line.clear();
-    on.stderr(`saguin: ${visible(text)}\n`);
-  };
   const report: MigrationReport = {
     moved(file, channels) {
       line.clear();
@@ -52,8 +44,8 @@ export async function migrate(
       ];
       on.stdout(`${SESSIONS_FILE}: ${counts.join(", ")}\n`);
     },
-    failed: say,
-    note: say,
+    failed: line.say,
+    note: line.say,
     progress: (text) => line.show(text),
   };
   const move = flag === "snapshots-to-sqlite" ? snapshotsToSqlite : sqliteToSnapshots;
@@ -66,14 +58,14 @@ export async function migrate(
     if (anythingMoved(outcome)) {
       on.stdout(`moved ${files(moved)} into ${visible(into)}\n`);
       const warning = ownerWarning(made);
-      if (warning !== undefined) say(warning);
-    } else if (failed === 0) say(nothingToMove(from));
-    if (failed > 0) say(`${files(failed)} not moved; ${from} is as it was`);
+      if (warning !== undefined) line.say(warning);
+    } else if (failed === 0) line.say(nothingToMove(from));
+    if (failed > 0) line.say(`${files(failed)} not moved; ${from} is as it was`);
     return anythingMoved(outcome) && failed === 0 ? DONE : REFUSED;
   } catch (error) {
     line.clear();
     if (!(error instanceof StorageFailure) && !isFileError(error)) throw error;
-    say(error.message);
+    line.say(error.message);
     return REFUSED;
   }
 }

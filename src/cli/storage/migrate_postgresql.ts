@@ -9,8 +9,9 @@ import { sqliteToPostgresql } from "../../storage/migrate/sqlite_to_postgresql.t
 import { placeOf } from "../../storage/postgresql/client/connection.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../../platform/text/counted.ts";
+import type { OutputStreams } from "../main.ts";
 import { isFileError } from "./file_error.ts";
-import { type MigrateStreams, nothingToMove } from "./migrate.ts";
+import { nothingToMove } from "./migrate.ts";
 import { ProgressLine } from "./progress_line.ts";
 import type { PostgresqlMigration } from "../arguments.ts";
 
@@ -20,13 +21,9 @@ import type { PostgresqlMigration } from "../arguments.ts";
  */
 export async function migratePostgresql(
   { kind, file, target }: PostgresqlMigration,
-  on: MigrateStreams,
+  on: OutputStreams,
 ): Promise<number> {
   const line = new ProgressLine(on.stderr, Deno.stderr.isTerminal());
-  const note = (text: string) => {
-    line.clear();
-    on.stderr(`saguin: ${visible(text)}\n`);
-  };
   const [move, from, into] = kind === "sqlite-to-postgresql"
     ? [sqliteToPostgresql, file, placeOf(target)]
     : [postgresqlToSqlite, placeOf(target), file];
@@ -37,7 +34,7 @@ export async function migratePostgresql(
       target,
       { revision: REVISION, now: systemClock.wall() },
       {
-        note,
+        note: line.say,
         progress: (text) => line.show(text),
         copied(table, rows) {
           line.clear();
@@ -47,14 +44,14 @@ export async function migratePostgresql(
       },
     );
     if (!hadData) {
-      note(nothingToMove(from));
+      line.say(nothingToMove(from));
       return 1;
     }
     const warning = into === file ? ownerWarning(behindLinks(file)) : undefined;
-    if (warning !== undefined) note(warning);
+    if (warning !== undefined) line.say(warning);
   } catch (error) {
     if (!(error instanceof StorageFailure) && !isFileError(error)) throw error;
-    note(error.message);
+    line.say(error.message);
     return 1;
   }
   on.stdout(`moved ${counted(total, "row", "rows")} into ${visible(into)}\n`);

@@ -5,7 +5,7 @@ const FIRST_AFTER_MS = 500;
 const EVERY_MS = 100;
 const COLUMNS = 79;
 
-/** Prints nothing if the output is not a terminal. */
+/** Shows no progress if the output is not a terminal. */
 export class ProgressLine {
   #next: number;
   #shown = false;
@@ -27,6 +27,12 @@ export class ProgressLine {
     this.#shown = true;
     this.write(`\r\x1b[K${visible(text).slice(0, COLUMNS)}`);
   }
+
+  /** Prints a sentence of the command in place of the progress. */
+  readonly say = (text: string): void => {
+    this.clear();
+    this.write(`saguin: ${visible(text)}\n`);
+  };
 
   /** Call this before printing anything else. */
   clear(): void {
