@@ -1,5 +1,6 @@
 /** The channels of a SQLite file or a PostgreSQL schema, of this release or an earlier one. */
 import type { Nanoseconds } from "../../platform/time/clock.ts";
+import { TABLE_OF_KIND } from "../database/columns/message_fields.ts";
 import { readRanges } from "../sessions/acknowledged_ranges.ts";
 import { StorageFailure, type StoreKind } from "../contract.ts";
 import { TOPIC_COLUMN } from "../database/requests/packing.ts";
@@ -10,7 +11,7 @@ import { matchesAny } from "../index/selector.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { StoredData } from "../contract/stored_data.ts";
 import { SQLITE_SIZE } from "../sqlite/workers/bookkeeping/missing_records.ts";
-import { MESSAGE_TABLE, PAGE_ROWS, StoredRows } from "./database_rows.ts";
+import { PAGE_ROWS, StoredRows } from "./database_rows.ts";
 import {
   type ChannelContents,
   type ChannelCounters,
@@ -49,7 +50,7 @@ export class DatabaseChannels implements ChannelData {
     const kind = row[0] as StoreKind;
     const floor = Number(row[1]);
     const next = Number(row[2]);
-    if (Object.hasOwn(MESSAGE_TABLE, kind) && floor >= 1 && floor <= next) {
+    if (Object.hasOwn(TABLE_OF_KIND, kind) && floor >= 1 && floor <= next) {
       return { name, kind, floor, next };
     }
     throw new StorageFailure("failed", `the counters of channel ${name} are damaged`);
@@ -58,7 +59,7 @@ export class DatabaseChannels implements ChannelData {
   async contents(channel: ChannelCounters): Promise<ChannelContents> {
     const { name, kind } = channel;
     const [[records, bytes, first, last, from, to, empty]] = await this.data.select(
-      kind === "append" ? LOG_CONTENTS : await this.#contentsByScan(MESSAGE_TABLE[kind]),
+      kind === "append" ? LOG_CONTENTS : await this.#contentsByScan(TABLE_OF_KIND[kind]),
       name,
     );
     const isEmpty = Number(records) === 0;

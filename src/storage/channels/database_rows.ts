@@ -18,17 +18,12 @@ import {
   COMMON_FIELDS,
   fieldsToRead,
   type StoredField,
+  TABLE_OF_KIND,
 } from "../database/columns/message_fields.ts";
 import { messageColumns } from "../database/columns/message_sql.ts";
 
 /** A page has at most 16 MiB of payloads, because each large one is a page of its own. */
 export const PAGE_ROWS = 512;
-
-export const MESSAGE_TABLE: Readonly<Record<StoreKind, string>> = {
-  append: "records",
-  latest: "latest_values",
-  queue: "queue_items",
-};
 
 const CHECKSUMS: Readonly<Record<StoreKind, string>> = {
   append: RECORD_CHECKSUM,
@@ -42,7 +37,7 @@ export class StoredRows {
 
   /** PostgreSQL and some files of older schemas have no checksums. */
   static async open(data: StoredData, kind: StoreKind): Promise<StoredRows> {
-    const columns = await data.columns(MESSAGE_TABLE[kind]);
+    const columns = await data.columns(TABLE_OF_KIND[kind]);
     const checksum = columns.includes("checksum") ? CHECKSUMS[kind] : "NULL";
     return new StoredRows(data, kind, fieldsToRead(COMMON_FIELDS, columns), checksum);
   }
@@ -55,7 +50,7 @@ export class StoredRows {
   ) {
     const select = (payload: string) =>
       `SELECT "offset", ${messageColumns(fields, payload)}, ${checksum} ` +
-      `FROM ${MESSAGE_TABLE[kind]} WHERE channel = $1 AND `;
+      `FROM ${TABLE_OF_KIND[kind]} WHERE channel = $1 AND `;
     this.#page = select(`CASE WHEN length(payload) < ${LARGE_PAYLOAD_BYTES} THEN payload END`) +
       (kind === "latest"
         ? "topic > $2 ORDER BY topic"
@@ -110,7 +105,7 @@ export class StoredRows {
 
 /** Returns the notes of a store. One that fails its checksum comes as a garbled one, and is the last. */
 export async function storedNotes(data: StoredData, store: string): Promise<StoredValueText[]> {
-  if (!(await data.tables()).includes(MESSAGE_TABLE.latest)) return [];
+  if (!(await data.tables()).includes(TABLE_OF_KIND.latest)) return [];
   const rows = await StoredRows.open(data, "latest");
   const notes: StoredValueText[] = [];
   for (let page; (page = await rows.page(store, notes.at(-1)?.topic ?? "")).length > 0;) {

@@ -3,7 +3,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
-import { isReadOnly, sqliteCode } from "../sqlite/errors/result_codes.ts";
+import { isReadOnly, SQLITE_NOTADB, sqliteCode } from "../sqlite/errors/result_codes.ts";
 import type { Target } from "../postgresql/client/connection.ts";
 import { FileDirectory } from "../snapshot/files/directory.ts";
 import { isSnapshotFile } from "../snapshot/files/file_names.ts";
@@ -23,8 +23,6 @@ import { refuseUnfinishedDatabase, unfinishedSnapshots } from "../opening/unfini
 import { DatabaseChannels } from "./database.ts";
 import { SnapshotChannels } from "./snapshots.ts";
 import type { ChannelData } from "./channel_data.ts";
-
-const SQLITE_NOTADB = 26;
 
 /** @throws StorageFailure, or the error of a file or a server; `sourceError` explains each */
 export async function openChannels(source: string | Target): Promise<ChannelData> {

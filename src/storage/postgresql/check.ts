@@ -2,12 +2,14 @@
  * Checks that the tables of a schema are consistent with each other. The check reads one snapshot
  * and writes nothing.
  */
+import type { ChannelCounters } from "../channels/channel_data.ts";
 import { VHOST_PREFIX } from "../contract/amqp.ts";
+import { TABLE_OF_KIND } from "../database/columns/message_fields.ts";
 import { IN_BROADCAST_LOG } from "../sessions/in_flight.ts";
 import { quoted } from "../../config/ingest/names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../sessions/acknowledged_ranges.ts";
-import { type CheckedChannel, OffsetCheck } from "../damage/check/entries.ts";
+import { OffsetCheck } from "../damage/check/entries.ts";
 import { NoteCheck } from "../damage/check/notes.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../damage/check/faults.ts";
 import {
@@ -33,7 +35,7 @@ import { SELECT_NOTES } from "../notes/catalogue.ts";
 import { recordSize } from "../record.ts";
 import { findServer, placeOf, type Target } from "./client/connection.ts";
 import { storageFailure } from "./client/failures.ts";
-import { hasTables, storedVersion, TABLE_OF_KIND } from "./schema/schema.ts";
+import { hasTables, storedVersion } from "./schema/schema.ts";
 import { piecesOf, type ResultRow, rowsOf, type Runner } from "./client/statement.ts";
 import { ingestTablesIn } from "./tables/schema.ts";
 import { REFUSE_UNFINISHED } from "./schema/unfinished.ts";
@@ -284,7 +286,7 @@ async function checkChannel(
   [name, kind, next, floor, storedBytes, storedEntries]: ResultRow,
   report: CheckReport,
 ): Promise<{ entries: number; bytesAgree: boolean }> {
-  const channel: CheckedChannel = { name, kind, next, floor };
+  const channel: ChannelCounters = { name, kind, next, floor };
   const findings = new CheckFindings(report, `channel ${name}`);
   if (!Object.hasOwn(TABLE_OF_KIND, kind)) {
     findings.add("is of no known type", kind);

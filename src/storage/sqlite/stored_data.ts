@@ -10,7 +10,7 @@ import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { columnsOf as storedColumns, isIngestTable } from "../damage/check/ingest_tables.ts";
 import { errorOf } from "../database/writes/outcomes.ts";
-import { isReadOnly, sqliteCode } from "./errors/result_codes.ts";
+import { isReadOnly, SQLITE_ERROR, sqliteCode } from "./errors/result_codes.ts";
 import { copyRows, SESSION_TABLES } from "../migrate/sides/upgraded_tables.ts";
 import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
 import { definitionOf, isMadeHere, storedDefinition } from "./tables/column_sql.ts";
@@ -39,7 +39,6 @@ const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 
 /** SQLite's codes for a busy or locked database, a failed read, and a lost race for a lock. */
 const PASSING = [5, 6, 10, 15];
-const SQLITE_ERROR = 1;
 
 export class SqliteStoredData implements StoredData {
   readonly ranUntil: number;

@@ -1,7 +1,9 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
+import type { ChannelCounters } from "../../channels/channel_data.ts";
 import { BROADCAST_LOG, RETAINED, type StoreKind } from "../../contract.ts";
-import { sqliteCode } from "../../sqlite/errors/result_codes.ts";
+import { TABLE_OF_KIND } from "../../database/columns/message_fields.ts";
+import { SQLITE_NOTADB, sqliteCode } from "../../sqlite/errors/result_codes.ts";
 import type { Offset } from "../../record.ts";
 import { openToInspect } from "../../sqlite/workers/connection/connection.ts";
 import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
@@ -14,7 +16,7 @@ import {
 } from "../../sqlite/workers/schema/schema.ts";
 import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
 import { partFault } from "../../sqlite/workers/schema/upgrade.ts";
-import { type CheckedChannel, type CheckedLog, movedMessageOf, OffsetCheck } from "./entries.ts";
+import { type CheckedLog, movedMessageOf, OffsetCheck } from "./entries.ts";
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkedRows, eachRow } from "./each_row.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
@@ -28,15 +30,8 @@ import { checkChecksums } from "./checksums.ts";
 import { reportProgressFaults } from "./filter_progress.ts";
 import { neededProgressRepairs } from "../../sqlite/workers/bookkeeping/progress_repairs.ts";
 
-const SQLITE_NOTADB = 26;
 const MOST_PAGE_FAULTS = 20;
 const ENTRIES_PER_REPORT = 10_000;
-
-export const TABLES: Record<StoreKind, string> = {
-  append: "records",
-  latest: "latest_values",
-  queue: "queue_items",
-};
 
 /**
  * Checks the consistency of a SQLite database within one read transaction. It only reads, so it
@@ -92,7 +87,7 @@ class DatabaseCheck {
     this.#checkPages();
     const channels = this.#channels();
     for (const channel of channels) this.#checkChannel(channel);
-    for (const table of [...Object.values(TABLES), "positions", "held_publishes"]) {
+    for (const table of [...Object.values(TABLE_OF_KIND), "positions", "held_publishes"]) {
       this.#checkOwners(table);
     }
     const notes = new NoteCheck(this.report);
@@ -134,17 +129,17 @@ class DatabaseCheck {
     findings.end();
   }
 
-  #channels(): CheckedChannel[] {
+  #channels(): ChannelCounters[] {
     const select = this.database.prepare(
       "SELECT name, kind, next, floor FROM channels ORDER BY name",
     );
     select.setReadBigInts(true);
-    const channels: CheckedChannel[] = [];
+    const channels: ChannelCounters[] = [];
     for (const row of select.all()) {
       const name = row.name as string;
       const kind = row.kind as StoreKind;
       const findings = new CheckFindings(this.report, `channel ${name}`);
-      if (!(kind in TABLES)) findings.add("is of no known type", kind);
+      if (!(kind in TABLE_OF_KIND)) findings.add("is of no known type", kind);
       else if ((row.next as bigint) > Number.MAX_SAFE_INTEGER) {
         findings.add("has an offset out of range", `${row.next}`);
       } else channels.push({ name, kind, next: Number(row.next), floor: Number(row.floor) });
@@ -152,7 +147,7 @@ class DatabaseCheck {
     return channels;
   }
 
-  #checkChannel(channel: CheckedChannel): void {
+  #checkChannel(channel: ChannelCounters): void {
     const { name, kind } = channel;
     const findings = new CheckFindings(this.report, `channel ${name}`);
     const offsets = new OffsetCheck(channel, findings);
@@ -186,7 +181,7 @@ class DatabaseCheck {
     const counted = kind === "append" ? bytes : 0;
     if (stored !== counted) findings.add("counts its bytes wrongly", `${stored}, not ${counted}`);
     if (name === BROADCAST_LOG) this.#log = { next: channel.next, tampered: stored !== counted };
-    for (const [other, table] of Object.entries(TABLES)) {
+    for (const [other, table] of Object.entries(TABLE_OF_KIND)) {
       if (other === kind || this.#count(table, name) === 0) continue;
       findings.add(`is of type ${kind} and has rows elsewhere`, table);
     }
@@ -200,7 +195,7 @@ class DatabaseCheck {
       .n as number;
   }
 
-  #checkPositions({ name, kind, next }: CheckedChannel, findings: CheckFindings): void {
+  #checkPositions({ name, kind, next }: ChannelCounters, findings: CheckFindings): void {
     const rows = this.#all(
       `SELECT reader, offset, expiry, ${
         rangesColumn(this.database)
@@ -238,7 +233,7 @@ class DatabaseCheck {
     findings.end();
   }
 
-  #checkDeadLetters(channels: readonly CheckedChannel[]): void {
+  #checkDeadLetters(channels: readonly ChannelCounters[]): void {
     const job = this.database.prepare("SELECT 1 FROM queue_items WHERE channel = ? AND offset = ?");
     for (const { name, kind, next } of channels) {
       if (kind !== "queue") continue;
@@ -265,7 +260,7 @@ class DatabaseCheck {
 function entriesSql(kind: StoreKind): string {
   const history = kind === "queue" ? ", attempts, first_delivered, last_delivered" : "";
   return "SELECT offset, topic, message_id, headers, props, qos, length(payload), timestamp" +
-    `${history} FROM ${TABLES[kind]} WHERE channel = ? ORDER BY offset`;
+    `${history} FROM ${TABLE_OF_KIND[kind]} WHERE channel = ? ORDER BY offset`;
 }
 
 type EntryRow = readonly [

@@ -1,14 +1,7 @@
-import type { StoreKind } from "../../contract.ts";
+import type { ChannelCounters } from "../../channels/channel_data.ts";
 import { ownGapsOf } from "../../logs/gaps.ts";
 import type { Headers, Offset } from "../../record.ts";
 import type { CheckFindings } from "./report.ts";
-
-export interface CheckedChannel {
-  readonly name: string;
-  readonly kind: StoreKind;
-  readonly next: Offset;
-  readonly floor: Offset;
-}
 
 /** What the check of sessions needs to know about the broadcast log. */
 export interface CheckedLog {
@@ -29,7 +22,7 @@ export class OffsetCheck {
   #first = 0;
   #count = 0;
 
-  constructor(private readonly channel: CheckedChannel, private readonly findings: CheckFindings) {
+  constructor(private readonly channel: ChannelCounters, private readonly findings: CheckFindings) {
     const { floor, next } = channel;
     if (floor < 1 || floor > next) {
       findings.add("has impossible counters", `floor ${floor}, next offset ${next}`);
@@ -69,7 +62,7 @@ export class OffsetCheck {
  * @param first the offset of the first record
  */
 export function checkWhole(
-  { name, kind, next, floor }: CheckedChannel,
+  { name, kind, next, floor }: ChannelCounters,
   count: number,
   first: Offset,
   findings: CheckFindings,

@@ -1,11 +1,11 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
+import type { ChannelCounters } from "../../channels/channel_data.ts";
 import { ERASED_TOPIC } from "../../logs/erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
 import { cached } from "../../sqlite/workers/connection/statements.ts";
 import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
-import type { CheckedChannel } from "./entries.ts";
 import type { CheckFindings } from "./report.ts";
 import { checkedRows } from "./each_row.ts";
 
@@ -26,7 +26,7 @@ export class SegmentCheck {
   #segment: Segment | undefined;
   #newest = 0n;
 
-  constructor(private readonly database: DatabaseSync, private readonly channel: CheckedChannel) {
+  constructor(private readonly database: DatabaseSync, private readonly channel: ChannelCounters) {
     if (hasTable(database, "saguin_segments")) this.#select = cached(database, SEGMENTS, "bigints");
   }
 

@@ -5,14 +5,18 @@ import { BROADCAST_LOG, type StoreKind } from "../../contract.ts";
 import { lost } from "../../logs/erased.ts";
 import { ownGapsOf } from "../../logs/gaps.ts";
 import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
-import { TABLES } from "../check/check_database.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";
 import { FURTHEST_READER, LOG_BYTES } from "../../sqlite/workers/bookkeeping/missing_records.ts";
 import { cached, iterate } from "../../sqlite/workers/connection/statements.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
 import { insertWithChecksum } from "../../sqlite/checksums/tables.ts";
-import { columnNames, messageCells, RECORD_FIELDS } from "../../database/columns/message_fields.ts";
+import {
+  columnNames,
+  messageCells,
+  RECORD_FIELDS,
+  TABLE_OF_KIND,
+} from "../../database/columns/message_fields.ts";
 
 /** No record with its index entry is smaller, which bounds the length of a log. */
 const LEAST_RECORD_BYTES = 32;
@@ -62,8 +66,8 @@ function findChannels({ target, losses }: Salvaging): Map<string, StoreKind> {
       if (!kinds.has(name)) kinds.set(name, kind as StoreKind);
     }
   };
-  for (const kind in TABLES) add(kind, `SELECT name FROM channels WHERE kind = '${kind}'`);
-  for (const [kind, table] of Object.entries(TABLES)) {
+  for (const kind in TABLE_OF_KIND) add(kind, `SELECT name FROM channels WHERE kind = '${kind}'`);
+  for (const [kind, table] of Object.entries(TABLE_OF_KIND)) {
     add(kind, `SELECT DISTINCT channel AS name FROM ${table}`);
     if (!losses.touches("channels")) continue;
     add(kind, `SELECT DISTINCT a AS name FROM ${MISSING} WHERE of = '${table}' AND a GLOB '?*'`);
@@ -80,7 +84,7 @@ function findChannels({ target, losses }: Salvaging): Map<string, StoreKind> {
 
 /** A row is garbled or long deleted if both the counters and the old index speak against it. */
 function removeStrays({ file, target, losses }: Salvaging): void {
-  for (const table of [TABLES.append, TABLES.queue]) {
+  for (const table of [TABLE_OF_KIND.append, TABLE_OF_KIND.queue]) {
     const indexed = `SELECT 1 FROM ${table} WHERE channel = ? AND offset = ?`;
     target.function("saguin_is_stray", (channel, offset) => {
       // An index that cannot be read speaks against no row.
@@ -119,7 +123,7 @@ interface RepairedCounters {
 
 function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): void {
   const { target, losses } = salvaging;
-  const table = TABLES[kind];
+  const table = TABLE_OF_KIND[kind];
   const isLog = kind === "append" && name !== BROADCAST_LOG;
   cached(target, DELETE_PASSED).run(name);
   const [least, most] = isLog ? possibleOffsets(salvaging, name) : [0, WILD_OFFSET];

@@ -1,7 +1,7 @@
 /** Repairs or removes the rows that depend on lost ones, so that the broker can start. */
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
+import { TABLE_OF_KIND } from "../../database/columns/message_fields.ts";
 import { AMQP_FAULTS } from "../check/amqp_tables.ts";
-import { TABLES } from "../check/check_database.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../check/faults.ts";
 import { columnsOf, isIngestTable, ROW_FAULTS } from "../check/ingest_tables.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
@@ -21,7 +21,9 @@ const noChannel = (condition: string) => none(`channels WHERE name = t.channel A
 /** A removal comes before those that it makes necessary. */
 const ORPHANS: readonly Fault[] = [
   FAULT.channelOfNoType,
-  ...Object.entries(TABLES).map(([kind, table]): Fault => [table, noChannel(`kind = '${kind}'`)]),
+  ...Object.entries(TABLE_OF_KIND).map((
+    [kind, table],
+  ): Fault => [table, noChannel(`kind = '${kind}'`)]),
   ["queue_items", "(attempts > 0, attempts > 0) <> (first_delivered > 0, last_delivered > 0)"],
   ["held_publishes", noChannel("true")],
   ["positions", noChannel("kind = 'append' AND saguin_end_of(t.offset, beyond) <= next")],

@@ -66,6 +66,8 @@ export const RECORD_FIELDS: readonly StoredField[] = Object.entries(DESCRIPTIONS
 /** The fields that values, jobs and holds have too. */
 export const COMMON_FIELDS = RECORD_FIELDS.filter((field) => !field.broadcastOnly);
 
+export const TABLE_OF_KIND = { append: "records", latest: "latest_values", queue: "queue_items" };
+
 export function fieldsOfTable(table: string): readonly StoredField[] {
   return table === "records" ? RECORD_FIELDS : COMMON_FIELDS;
 }

@@ -1,5 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { removeIfThere } from "../../../platform/files.ts";
+import type { ChannelCounters } from "../../channels/channel_data.ts";
 import {
   BROADCAST_LOG,
   type ChannelImage,
@@ -12,7 +13,7 @@ import {
   type StoreKind,
 } from "../../contract.ts";
 import { ALL_ROWS_STORED, STOP_NUMBERS } from "../../database/start/stop_numbers.ts";
-import { sqliteCode } from "../../sqlite/errors/result_codes.ts";
+import { SQLITE_NOTADB, sqliteCode } from "../../sqlite/errors/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
 import { withoutSessionCursors } from "../../sessions/readers.ts";
 import { type ChannelsFile, channelsFiles, LOG_FILE } from "../../snapshot/files/file_names.ts";
@@ -44,32 +45,21 @@ import {
   failureInMigration,
   refuseFailedSessions,
 } from "../../sqlite/checksums/tables.ts";
-import { fieldsOfTable, fieldsToRead } from "../../database/columns/message_fields.ts";
+import {
+  fieldsOfTable,
+  fieldsToRead,
+  TABLE_OF_KIND,
+} from "../../database/columns/message_fields.ts";
 import { AFTER_MESSAGE, messageColumns } from "../../database/columns/message_sql.ts";
 import { columnsOfTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { POSITIONS_WITH_PROGRESS } from "../../database/columns/progress_column.ts";
 import { withProgress } from "../../sessions/progress_text.ts";
 import { withProgressUpTo } from "../../sessions/progress_bounds.ts";
 
-const SQLITE_NOTADB = 26;
-
 const BATCH_ROWS = 256;
 const BATCH_BYTES = 1024 * 1024;
 
 const U32_MAX = 0xffff_ffff;
-
-const TABLES: Record<StoreKind, string> = {
-  append: "records",
-  latest: "latest_values",
-  queue: "queue_items",
-};
-
-interface SourceChannel {
-  readonly name: string;
-  readonly kind: StoreKind;
-  readonly next: Offset;
-  readonly floor: Offset;
-}
 
 type ExportedJobRow = [...MessageRow, attempts: number, first: string, last: string];
 type HoldRow = [...MessageRow, packetId: number, heldAt: string];
@@ -85,7 +75,7 @@ export class DatabaseExport implements StorageExport {
   /** The channels in use, grouped by the snapshot file that each would be written to. */
   readonly files: readonly ChannelsFile[];
   readonly names: readonly string[];
-  readonly #channels = new Map<string, SourceChannel>();
+  readonly #channels = new Map<string, ChannelCounters>();
   /** Where `channels` and `positions` are read: the file, or an upgraded copy if it is older. */
   readonly #current: DatabaseSync;
 
@@ -178,13 +168,13 @@ export class DatabaseExport implements StorageExport {
   }
 
   /** Must agree with `isUnused` in `transfer.ts`, or the manifest would list the wrong files. */
-  #inUse({ name, next }: SourceChannel): boolean {
+  #inUse({ name, next }: ChannelCounters): boolean {
     // A memory provider would not delete stop numbers when it runs.
     if (name === STOP_NUMBERS) return false;
     if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {
       return true;
     }
-    return [...Object.values(TABLES), "positions", "held_publishes"].some((table) =>
+    return [...Object.values(TABLE_OF_KIND), "positions", "held_publishes"].some((table) =>
       this.#countOf(table, name) > 0
     );
   }
@@ -193,7 +183,7 @@ export class DatabaseExport implements StorageExport {
   strays(): string[] {
     const strays = new Set<string>();
     if (this.#count("sqlite_schema") === 0) return [];
-    for (const table of [...Object.values(TABLES), "positions"]) {
+    for (const table of [...Object.values(TABLE_OF_KIND), "positions"]) {
       const rows = this.database.prepare(
         `SELECT DISTINCT channel FROM ${table} WHERE channel NOT IN (SELECT name FROM channels)`,
       ).all();
@@ -228,15 +218,15 @@ export class DatabaseExport implements StorageExport {
   }
 
   /** The messages are read lazily, so iterating may also throw for inconsistent offsets. */
-  #image(channel: SourceChannel): ChannelImage {
+  #image(channel: ChannelCounters): ChannelImage {
     const { name, kind, next, floor } = channel;
-    if (!(kind in TABLES)) throw new Error(`channel ${name} is of no known type, ${kind}`);
+    if (!(kind in TABLE_OF_KIND)) throw new Error(`channel ${name} is of no known type, ${kind}`);
     if (floor < 1 || floor > next || !Number.isSafeInteger(next)) {
       throw new Error(`channel ${name} has floor ${floor} and next offset ${next}`);
     }
     for (const other of STORE_KINDS) {
-      if (other === kind || this.#countOf(TABLES[other], name) === 0) continue;
-      throw new Error(`channel ${name} is of type ${kind} and has rows in ${TABLES[other]}`);
+      if (other === kind || this.#countOf(TABLE_OF_KIND[other], name) === 0) continue;
+      throw new Error(`channel ${name} is of type ${kind} and has rows in ${TABLE_OF_KIND[other]}`);
     }
     this.#failed ??= new Map(
       failedMessages(this.database).map((
@@ -245,7 +235,7 @@ export class DatabaseExport implements StorageExport {
     );
     if (this.#failed.has(name)) throw failureInMigration(this.#failed.get(name)!);
     const nothing: Listed<never> = [];
-    const entries = listed(this.#countOf(TABLES[kind], name), () => this.#entries(channel));
+    const entries = listed(this.#countOf(TABLE_OF_KIND[kind], name), () => this.#entries(channel));
     return {
       name,
       kind,
@@ -258,7 +248,7 @@ export class DatabaseExport implements StorageExport {
     };
   }
 
-  *#entries(channel: SourceChannel): Generator<StoredRecord | Job> {
+  *#entries(channel: ChannelCounters): Generator<StoredRecord | Job> {
     const { name, next, floor } = channel;
     let last = 0;
     let found = 0;
@@ -291,8 +281,8 @@ export class DatabaseExport implements StorageExport {
     if (channel.kind === "append") demandWholeLog(name, next - floor, found);
   }
 
-  *#rows({ name, kind }: SourceChannel): Iterable<MessageRow> {
-    const message = this.#messageIn(TABLES[kind]);
+  *#rows({ name, kind }: ChannelCounters): Iterable<MessageRow> {
+    const message = this.#messageIn(TABLE_OF_KIND[kind]);
     const rows = (sql: string) => iterate<MessageRow>(this.database, sql, [name], "arrays");
     if (kind === "append") {
       yield* rows(
@@ -336,7 +326,7 @@ export class DatabaseExport implements StorageExport {
     }
   }
 
-  #positions({ name, next }: SourceChannel): Position[] {
+  #positions({ name, next }: ChannelCounters): Position[] {
     const rows = this.#current.prepare(
       "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen, beyond, filter_progress " +
         `FROM ${POSITIONS_WITH_PROGRESS} WHERE channel = ? ORDER BY reader`,

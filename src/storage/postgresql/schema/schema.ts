@@ -130,8 +130,6 @@ export const TABLES: Readonly<Record<string, TableDefinition>> = Object.assign(
   ...POSTGRESQL_STEPS.map(({ tables }) => tables),
 );
 
-export const TABLE_OF_KIND = { append: "records", latest: "latest_values", queue: "queue_items" };
-
 /** The tables that describe the schema itself, such as its version and its owner. */
 const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
   meta: [

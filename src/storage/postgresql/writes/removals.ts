@@ -4,11 +4,11 @@
  * Every scan starts at the channel's oldest stored offset. This skips the index entries of deleted
  * rows, which remain until the next vacuum.
  */
+import { TABLE_OF_KIND } from "../../database/columns/message_fields.ts";
 import { payloadsInFlightSql } from "../../logs/shared_payload.ts";
 import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../logs/erased.ts";
 import { ofChannel, updateChannel } from "../bookkeeping/generations.ts";
-import { TABLE_OF_KIND } from "../schema/schema.ts";
 import type { ChannelState } from "../../database/stores/channel_state.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";

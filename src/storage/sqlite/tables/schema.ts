@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { documentView, quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
-import { sqliteCode } from "../errors/result_codes.ts";
+import { SQLITE_ERROR, sqliteCode } from "../errors/result_codes.ts";
 import {
   columnsOf,
   indexesOf,
@@ -100,8 +100,6 @@ function making<T>(table: string, make: () => T): T {
  * SQLite's generic error code. While tables are being created or altered, this code means a
  * conflict with the existing schema, and not a damaged file.
  */
-const SQLITE_ERROR = 1;
-
 function isMismatch(error: unknown): boolean {
   return error instanceof Mismatch || sqliteCode(error) === SQLITE_ERROR;
 }
