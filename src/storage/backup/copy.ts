@@ -191,12 +191,8 @@ function beginReading(
  * reading it creates no extra files. A broker switches the file back to WAL when it opens it.
  */
 function leaveWalMode(path: string): void {
-  const database = openDatabase(path);
-  try {
-    pragma(database, "journal_mode=DELETE");
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(path);
+  pragma(database, "journal_mode=DELETE");
 }
 
 /** By the time that a copy is used, a broker may have run on its source. */

@@ -6,6 +6,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest/names.ts";
 import type { ColumnType } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
+import { isIngestTable } from "../damage/check/ingest_tables.ts";
 import { ProviderLock } from "../opening/lock.ts";
 import { sqliteCode } from "../sqlite/errors/result_codes.ts";
 import { upgradeTables } from "../postgresql/ownership/claim.ts";
@@ -28,6 +29,7 @@ import {
 } from "../postgresql/tables/schema.ts";
 import { tableOfRollup } from "../postgresql/tables/wide_rollup.ts";
 import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/schema/unfinished.ts";
+import { storedTypes } from "../sqlite/tables/row_sql.ts";
 import { BUCKET } from "../tables/figures.ts";
 import { ownHeldColumns } from "../sqlite/tables/rollup_rows.ts";
 import { heldColumn } from "../tables/held.ts";
@@ -231,8 +233,7 @@ class PostgresqlImport {
       )
     ) {
       if (Object.hasOwn(TABLES, name) || /^(meta$|sqlite_|saguin_)/.test(name)) continue;
-      const columns = [...this.#columns(name).keys()];
-      if (FIXED_COLUMNS.every((column, i) => columns[i] === column)) {
+      if (isIngestTable(file, name)) {
         await this.#ingestTable(name, sql);
       } else if (!rollups.some((rollup) => rollup.name === name)) {
         this.report.note(`table ${name} is not the broker's, and stays behind`);
@@ -338,11 +339,7 @@ class PostgresqlImport {
   }
 
   #columns(table: string): Map<string, ColumnType> {
-    return new Map(
-      this.#all("SELECT name, type FROM pragma_table_xinfo(?)", table).map((
-        { name, type },
-      ) => [name, type as ColumnType]),
-    );
+    return storedTypes(this.file, table) as Map<string, ColumnType>;
   }
 
   #all(sql: string, ...values: string[]): Record<string, string>[] {

@@ -66,14 +66,10 @@ export function demandStopped(store: string): void {
 }
 
 function querying<T>(path: string, query: (database: DatabaseSync) => T): T {
-  const database = openDatabase(path, { readOnly: true });
-  try {
-    // The runtime would wait five seconds for a running broker.
-    database.exec("PRAGMA busy_timeout=0");
-    return query(database);
-  } finally {
-    database.close();
-  }
+  using database = openDatabase(path, { readOnly: true });
+  // The runtime would wait five seconds for a running broker.
+  database.exec("PRAGMA busy_timeout=0");
+  return query(database);
 }
 
 /** A log beside a file that never had one is another database's. */

@@ -44,7 +44,7 @@ export function checkDatabase(
   report: CheckReport,
   { checksums = true } = {},
 ): CheckedCounts {
-  const database = openToInspect(path);
+  using database = openToInspect(path);
   try {
     return new DatabaseCheck(database, path, report).run(checksums);
   } catch (error) {
@@ -58,8 +58,6 @@ export function checkDatabase(
     report.finding(`${path} ${says}`);
     if (showsDamage(error)) report.note(SALVAGE_ADVICE);
     return { channels: 0, entries: 0, sessions: 0 };
-  } finally {
-    database.close();
   }
 }
 

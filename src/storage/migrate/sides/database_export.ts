@@ -148,12 +148,8 @@ export class DatabaseExport implements StorageExport {
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
     refuseFailedSessions(this.database);
     if (this.#current === this.database) return storedSessions(this.database);
-    const upgraded = upgradedTables(this.database, SESSION_TABLES);
-    try {
-      return storedSessions(upgraded);
-    } finally {
-      upgraded.close();
-    }
+    using upgraded = upgradedTables(this.database, SESSION_TABLES);
+    return storedSessions(upgraded);
   }
 
   #readCounters(): void {

@@ -18,6 +18,7 @@ import {
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch, tableSql } from "./index_list.ts";
+import { storedTypes } from "./row_sql.ts";
 import { userObjects } from "./user_objects.ts";
 import { arraysOf, cached } from "../workers/connection/statements.ts";
 
@@ -81,11 +82,6 @@ function heldSql(value: string): string {
   return `${quoted(heldColumn(value))} ${HELD_TYPE}`;
 }
 
-function columnNames(database: DatabaseSync, table: string): string[] {
-  return cached(database, "SELECT name FROM pragma_table_xinfo(?)").all(table)
-    .map(({ name }) => `${name}`);
-}
-
 export function ownHeldColumns(database: DatabaseSync, table: string): string[] {
   const sql = isInSchema(database, table) ? tableSql(database, table) : "";
   return Array.from(sql.matchAll(OWN_HELD), ([, name]) => name);
@@ -93,7 +89,9 @@ export function ownHeldColumns(database: DatabaseSync, table: string): string[] 
 
 /** Returns the columns for the mean over time that a rollup lacks, unless their names are taken. */
 export function missingHeldColumns(database: DatabaseSync, table: string): NewColumns[] {
-  const definitions = lackingHeld(storedDefinition(database, table)!, columnNames(database, table))
+  const definitions = lackingHeld(storedDefinition(database, table)!, [
+    ...storedTypes(database, table).keys(),
+  ])
     .map(heldSql);
   return definitions.length === 0 ? [] : [{ table, sql: tableSql(database, table), definitions }];
 }
@@ -114,7 +112,7 @@ function addValues(database: DatabaseSync, table: string, values: readonly strin
   const definitions = columnsOfValues(values)
     .map((column) => column.endsWith('_count" INTEGER') ? `${column} DEFAULT 0` : column);
   const sql = tableSql(database, table);
-  const there = columnNames(database, table);
+  const there = [...storedTypes(database, table).keys()];
   // Only ALTER TABLE gives a clear error for a name that is taken.
   const names = there.map((name) => `${quoted(name).toLowerCase()} `);
   const isTaken = (column: string) => names.some((name) => column.toLowerCase().startsWith(name));

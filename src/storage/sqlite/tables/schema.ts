@@ -7,6 +7,7 @@ import {
   type IngestTable,
   type TableIndex,
 } from "../../../config/ingest/table.ts";
+import { atomically } from "../workers/schema/upgrade.ts";
 import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts";
 import { definitionOf, DOCUMENT_SELECT, indexedColumns, isMadeHere } from "./column_sql.ts";
 import { upgradeColumns } from "./column_upgrade.ts";
@@ -42,8 +43,7 @@ export function createIngestTables(
   say: Say = () => {},
 ): void {
   const created = new Set<string>();
-  database.prepare("BEGIN IMMEDIATE").run();
-  try {
+  atomically(database, () => {
     const wanted = tables.flatMap(indexesOf).map(({ name }) => name);
     dropScaffolds(database, (index) => wanted.includes(index));
     upgradeColumns(database, changed);
@@ -59,11 +59,7 @@ export function createIngestTables(
         }
       }
     }
-    database.prepare("COMMIT").run();
-  } catch (error) {
-    if (database.isTransaction) database.prepare("ROLLBACK").run();
-    throw error;
-  }
+  });
   addHeldColumns(database, changed, created, say);
 }
 
