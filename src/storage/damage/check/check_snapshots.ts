@@ -7,7 +7,6 @@ import { decodeChannels, decodeManifest, decodeSessions } from "../../snapshot/e
 import type { SnapshotDirectory } from "../../snapshot/files/directory.ts";
 import { moment, openFile } from "../../snapshot/encoding/file_header.ts";
 import {
-  channelsFiles,
   isSnapshotFile,
   isTemporaryFile,
   LOG_FILE,
@@ -15,7 +14,11 @@ import {
   SESSIONS_FILE,
 } from "../../snapshot/files/file_names.ts";
 import { FileKind, SnapshotFault } from "../../snapshot/encoding/format.ts";
-import { contradictions, joinSessions } from "../../snapshot/encoding/consistency.ts";
+import {
+  checkFileName,
+  contradictions,
+  joinSessions,
+} from "../../snapshot/encoding/consistency.ts";
 import { unfinishedSnapshots } from "../../opening/unfinished.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { NoteCheck } from "./notes.ts";
@@ -133,11 +136,7 @@ class SnapshotCheck {
 
   #checkChannels(file: string, body: Uint8Array, format: number): void {
     const channels = decodeChannels(body, undefined, format);
-    const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));
-    if (owner.length !== 1 || owner[0].file !== file) {
-      const names = channels.map(({ name }) => name).join(", ") || "no channel";
-      throw new SnapshotFault(`holds ${names}, which belongs to a file of another name`);
-    }
+    checkFileName(file, channels);
     for (const channel of channels) {
       this.#channels += countChannels([channel.name]);
       this.#entries += channel.records.length + channel.jobs.length;

@@ -6,7 +6,6 @@ import { decodeChannels, decodeManifest, decodeSessions } from "../../snapshot/e
 import type { SnapshotDirectory } from "../../snapshot/files/directory.ts";
 import { moment, openFile } from "../../snapshot/encoding/file_header.ts";
 import {
-  channelsFiles,
   isSnapshotFile,
   LOG_FILE,
   MANIFEST_FILE,
@@ -14,7 +13,7 @@ import {
 } from "../../snapshot/files/file_names.ts";
 import { FileKind, SnapshotFault } from "../../snapshot/encoding/format.ts";
 import { newestWrite } from "../../snapshot/files/load.ts";
-import { checkChannel, joinSessions } from "../../snapshot/encoding/consistency.ts";
+import { checkChannel, checkFileName, joinSessions } from "../../snapshot/encoding/consistency.ts";
 import { unfinishedSnapshots } from "../../opening/unfinished.ts";
 import { refusal } from "../steps/places.ts";
 
@@ -80,11 +79,7 @@ export class SnapshotExport implements StorageExport {
   async #channels(file: string, bytes: Uint8Array): Promise<ChannelSnapshot[]> {
     const { header, body, format } = openFile(bytes, FileKind.Channels);
     const channels = decodeChannels(body, undefined, format);
-    const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));
-    if (owner.length !== 1 || owner[0].file !== file) {
-      const names = channels.map(({ name }) => name).join(", ") || "no channel";
-      throw new SnapshotFault(`holds ${names}, which belongs to a file of another name`);
-    }
+    checkFileName(file, channels);
     for (const channel of channels) checkChannel(channel);
     if (this.#listed.has(file) && header.writtenAt < this.#stoppedAt!) {
       this.note(

@@ -3,6 +3,7 @@ import { sessionReader } from "../../contract.ts";
 import type { InFlight, Position, SessionImage } from "../../contract.ts";
 import type { ChannelSnapshot } from "../../memory/state.ts";
 import type { Offset, StoredRecord } from "../../record.ts";
+import { channelsFiles } from "../files/file_names.ts";
 import type { DecodedSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
 import { areValidRanges, rangesEnd, rangesField } from "../../sessions/acknowledged_ranges.ts";
@@ -48,6 +49,14 @@ export function checkChannel(channel: ChannelSnapshot): void {
   }
 }
 
+export function checkFileName(file: string, channels: readonly ChannelSnapshot[]): void {
+  const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));
+  if (owner.length !== 1 || owner[0].file !== file) {
+    const names = channels.map(({ name }) => name).join(", ") || "no channel";
+    throw new SnapshotFault(`holds ${names}, which belongs to a file of another name`);
+  }
+}
+
 /** The broadcast log, against which the loaded sessions are validated. */
 export interface LoadedLog {
   readonly next: Offset;
@@ -65,9 +74,9 @@ export function joinSessions(
   stored: readonly DecodedSession[],
   log: LoadedLog,
 ): { readonly sessions: readonly SessionImage[]; readonly ended: number } {
-  onlyOnce(stored.map(({ record }) => record.clientId), (clientId) => {
+  for (const clientId of repeated(stored.map(({ record }) => record.clientId))) {
     throw new SnapshotFault(`contradicts itself: it has two sessions of ${clientId}`);
-  });
+  }
   const cursors = new Map(log.positions.map((position) => [position.reader, position]));
   const sessions: SessionImage[] = [];
   for (const { record, inFlight } of stored) {
@@ -97,9 +106,9 @@ function checkWindow(
         `in a window of ${window}`,
     );
   }
-  onlyOnce(inFlight.map(({ packetId }) => packetId), (packetId) => {
+  for (const packetId of repeated(inFlight.map(({ packetId }) => packetId))) {
     throw new SnapshotFault(`contradicts itself: session ${clientId} has two packets ${packetId}`);
-  });
+  }
   for (const { offset, channel } of inFlight) {
     if (offset < logNext || channel !== undefined) continue;
     throw new SnapshotFault(
@@ -112,10 +121,6 @@ function checkWindow(
 function has(records: readonly StoredRecord[], offset: Offset): boolean {
   const at = bisect(0, records.length, (i) => records[i].offset < offset);
   return records[at]?.offset === offset;
-}
-
-function onlyOnce<T>(items: readonly T[], twice: (item: T) => void): void {
-  for (const item of repeated(items)) twice(item);
 }
 
 function* repeated<T>(items: readonly T[]): Generator<T> {
