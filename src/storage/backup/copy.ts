@@ -149,23 +149,20 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
   const { database, total } = await repeatingAfterPause(() =>
     beginReading(progress.inBroker ? openInPlace(real) : openToInspect(source), source)
   );
-  try {
-    requireSpace(total);
-    progress.copied(0, total);
-    if (progress.copyFiles === undefined) {
-      using file = Deno.openSync(real);
-      const buffer = new Uint8Array(STEP_BYTES);
-      await copyFiles(
-        (at) => readStep(file, at, buffer),
-        real,
-        partial,
-        (bytes) => progress.copied(Math.min(bytes, total), total),
-      );
-    } else await progress.copyFiles(real, partial, total, progress.keepFree ?? 0);
-    progress.copied(total, total);
-  } finally {
-    database.close();
-  }
+  using _reading = database;
+  requireSpace(total);
+  progress.copied(0, total);
+  if (progress.copyFiles === undefined) {
+    using file = Deno.openSync(real);
+    const buffer = new Uint8Array(STEP_BYTES);
+    await copyFiles(
+      (at) => readStep(file, at, buffer),
+      real,
+      partial,
+      (bytes) => progress.copied(Math.min(bytes, total), total),
+    );
+  } else await progress.copyFiles(real, partial, total, progress.keepFree ?? 0);
+  progress.copied(total, total);
 }
 
 /** Begins a read transaction and returns the size in bytes, or closes the database and throws. */

@@ -1,16 +1,13 @@
-import type { GroupImage, Hold, Job, Position, SessionImage, StoreKind } from "../contract.ts";
+import type { ChannelCounters } from "../channels/channel_data.ts";
+import type { GroupImage, Hold, Job, Position, SessionImage } from "../contract.ts";
 import type { PackedRecords } from "../snapshot/encoding/packed_records.ts";
-import type { Offset, StoredRecord } from "../record.ts";
+import type { StoredRecord } from "../record.ts";
 
 /**
  * Messages are immutable, so the lists share them with the live channel. Lists that do not apply to
  * the kind of channel are empty.
  */
-export interface ChannelSnapshot {
-  readonly name: string;
-  readonly kind: StoreKind;
-  readonly next: Offset;
-  readonly floor: Offset;
+export interface ChannelSnapshot extends ChannelCounters {
   /** The older records of an `append` channel, still encoded. The newer ones are in `records`. */
   readonly packed?: PackedRecords;
   /**

@@ -8,6 +8,7 @@ import type { Offset } from "../../record.ts";
 import { openToInspect } from "../../sqlite/workers/connection/connection.ts";
 import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
 import { exactSize } from "../../sqlite/workers/connection/opening.ts";
+import { cached } from "../../sqlite/workers/connection/statements.ts";
 import {
   rangesColumn,
   schemaFault,
@@ -128,12 +129,9 @@ class DatabaseCheck {
   }
 
   #channels(): ChannelCounters[] {
-    const select = this.database.prepare(
-      "SELECT name, kind, next, floor FROM channels ORDER BY name",
-    );
-    select.setReadBigInts(true);
+    const select = "SELECT name, kind, next, floor FROM channels ORDER BY name";
     const channels: ChannelCounters[] = [];
-    for (const row of select.all()) {
+    for (const row of cached(this.database, select, "bigints").all()) {
       const name = row.name as string;
       const kind = row.kind as StoreKind;
       const findings = new CheckFindings(this.report, `channel ${name}`);

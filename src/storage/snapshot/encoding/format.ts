@@ -58,10 +58,7 @@ export interface ManifestEntry {
 
 /** The message is the rest of a sentence, such as "is damaged: ...", after the file name. */
 export class SnapshotFault extends Error {
-  constructor(message: string, options?: { cause?: unknown }) {
-    super(message, options);
-    this.name = "SnapshotFault";
-  }
+  override name = "SnapshotFault";
 }
 
 /** A file stores an index into each of these two lists, so their order must not change. */

@@ -244,28 +244,19 @@ export class SnapshotLoader {
       throw this.#refusal(file, error);
     }
     const { header } = opened;
-    const times = { written_at: moment(header.writtenAt), stopped_at: moment(last.at) };
+    const timed = { ...fields, written_at: moment(header.writtenAt), stopped_at: moment(last.at) };
     if (header.writtenAt < last.at && last.files?.has(file) === false) {
       this.log.info(
         "loaded the old snapshot of a channel that was not configured in the last run",
-        {
-          ...fields,
-          ...times,
-        },
+        timed,
       );
     } else if (header.writtenAt < last.at) {
       this.log.warn(
         "a snapshot is older than the last stop, which did not write it; the newer data is lost",
-        {
-          ...fields,
-          ...times,
-        },
+        timed,
       );
     } else if (header.writtenAt > last.at) {
-      this.log.warn("a snapshot is newer than the manifest, which was not written", {
-        ...fields,
-        ...times,
-      });
+      this.log.warn("a snapshot is newer than the manifest, which was not written", timed);
     }
     return { header, content };
   }

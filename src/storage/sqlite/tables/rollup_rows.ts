@@ -89,10 +89,8 @@ export function ownHeldColumns(database: DatabaseSync, table: string): string[] 
 
 /** Returns the columns for the mean over time that a rollup lacks, unless their names are taken. */
 export function missingHeldColumns(database: DatabaseSync, table: string): NewColumns[] {
-  const definitions = lackingHeld(storedDefinition(database, table)!, [
-    ...storedTypes(database, table).keys(),
-  ])
-    .map(heldSql);
+  const there = [...storedTypes(database, table).keys()];
+  const definitions = lackingHeld(storedDefinition(database, table)!, there).map(heldSql);
   return definitions.length === 0 ? [] : [{ table, sql: tableSql(database, table), definitions }];
 }
 

@@ -93,8 +93,8 @@ function making<T>(table: string, make: () => T): T {
 }
 
 /**
- * SQLite's generic error code. While tables are being created or altered, this code means a
- * conflict with the existing schema, and not a damaged file.
+ * While tables are being created or altered, SQLite's generic error code means a conflict with the
+ * existing schema, and not a damaged file.
  */
 function isMismatch(error: unknown): boolean {
   return error instanceof Mismatch || sqliteCode(error) === SQLITE_ERROR;
