@@ -5,7 +5,7 @@
 import { environmentPasswordFile } from "./defaults/environment_login.ts";
 import type { Findings } from "./yaml/finding.ts";
 import type { Variables } from "./defaults/overrides.ts";
-import type { Block, Setting, Settings } from "./settings.ts";
+import type { Setting, Settings } from "./settings.ts";
 import { ENVIRONMENT_LOGIN } from "./table/key.ts";
 import { unreadable } from "./walk.ts";
 
@@ -20,7 +20,11 @@ export class NamedFiles {
 
   constructor(settings: Settings) {
     this.#variables = settings.overrides.variables;
-    this.#collect(settings);
+    for (const setting of settings.allSettings()) {
+      const { key: { kind }, value } = setting;
+      if (kind.of !== "path" || kind.read !== true || typeof value !== "string") continue;
+      this.#mentions.getOrInsert(value, []).push(setting);
+    }
   }
 
   /** The files on disk. */
@@ -64,17 +68,5 @@ export class NamedFiles {
 
   check(readFile: ReadFile, findings: Findings): void {
     for (const file of this.#mentions.keys()) this.read(file, readFile, findings);
-  }
-
-  #collect(block: Block): void {
-    for (const setting of block.settings.values()) {
-      const { key: { kind }, value } = setting;
-      if (kind.of !== "path" || kind.read !== true || typeof value !== "string") continue;
-      this.#mentions.getOrInsert(value, []).push(setting);
-    }
-    for (const under of block.blocks.values()) this.#collect(under);
-    for (const items of block.lists.values()) {
-      for (const item of items) this.#collect(item);
-    }
   }
 }

@@ -3,23 +3,14 @@ import { sourcesAt } from "../resolve/auth.ts";
 import type { Findings } from "../yaml/finding.ts";
 import type { Block, Settings } from "../settings.ts";
 import { listenersOf } from "./listeners.ts";
+import { checkIsDatabase } from "./storage.ts";
 
 export function checkAmqp(settings: Settings, findings: Findings): void {
   const broker = settings.blocks.get("broker");
   const amqp = broker?.blocks.get("amqp");
   if (broker === undefined || amqp === undefined) return;
-  const providers = broker.blocks.get("storage")?.list("providers") ?? [];
-  checkStorage(amqp, providers, findings);
+  checkIsDatabase(settings, "broker.amqp.storage", "could not keep a durable queue", findings);
   checkAnonymous(amqp, broker, findings);
-}
-
-function checkStorage(amqp: Block, providers: readonly Block[], findings: Findings): void {
-  const setting = amqp.settings.get("storage");
-  const provider = providers.find(({ name }) => name === setting?.value);
-  if (setting === undefined || provider?.text("type") !== "memory") return;
-  const says = "is a memory provider, which could not keep a durable queue; " +
-    "name a provider of type sqlite or postgresql in broker.amqp.storage";
-  findings.add(setting.place, setting.path, says, setting.text);
 }
 
 /** Prevents an AMQP listener from being left open by accident. */

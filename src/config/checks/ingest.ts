@@ -19,6 +19,7 @@ import { type ColumnType, indexesOf, type IngestTable, typesOf } from "../ingest
 import { list } from "../values/reading.ts";
 import { resolveTable } from "../resolve/table.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
+import { checkIsDatabase } from "./storage.ts";
 
 /** An ingest table must not have one of these names. A test compares them with the real schema. */
 export const BROKER_TABLES: readonly string[] = [
@@ -44,8 +45,7 @@ export const TABLE_KEYS = ["columns", "levels", "index", "unique", "retention_pe
 export function checkIngest(settings: Settings, findings: Findings): void {
   const ingest = settings.blocks.get("ingest");
   if (ingest === undefined) return;
-  const providers = settings.blocks.get("broker")?.blocks.get("storage")?.list("providers") ?? [];
-  checkStorage(ingest, providers, findings);
+  checkIsDatabase(settings, "ingest.storage", "has no tables", findings);
   const tables = new Map<string, DeclaredTable>();
   for (const route of ingest.list("routes")) {
     const filter = route.settings.get("filter");
@@ -61,15 +61,6 @@ export function checkIngest(settings: Settings, findings: Findings): void {
   for (const table of tables.values()) checkTable(table, findings);
   for (const route of ingest.list("routes")) fillRetention(route, tables);
   checkNames([...tables.values()], findings);
-}
-
-function checkStorage(ingest: Block, providers: readonly Block[], findings: Findings): void {
-  const setting = ingest.settings.get("storage");
-  const provider = providers.find(({ name }) => name === setting?.value);
-  if (setting === undefined || provider?.text("type") !== "memory") return;
-  const says = "is a memory provider, which has no tables; " +
-    "name a provider of type sqlite or postgresql in ingest.storage";
-  findings.add(setting.place, setting.path, says, setting.text);
 }
 
 function spellingFault(filter: string): string | undefined {

@@ -27,7 +27,8 @@ export function checkStorage(
     checkCommit(provider, settings, findings);
   }
   const names = providers.map(({ name }) => name);
-  for (const setting of references(settings)) {
+  for (const setting of settings.allSettings()) {
+    if (setting.key.kind.of !== "provider") continue;
     if (!setting.written || typeof setting.value !== "string") continue;
     if (names.includes(setting.value)) continue;
     if (names.length === 0) continue;
@@ -36,17 +37,23 @@ export function checkStorage(
   }
 }
 
-function* references(block: Block): Generator<Setting> {
-  for (const setting of block.settings.values()) {
-    if (setting.key.kind.of === "provider") yield setting;
-  }
-  for (const under of block.blocks.values()) yield* references(under);
-  for (const items of block.lists.values()) {
-    for (const item of items) yield* references(item);
-  }
+/** The names appear in metric labels and in log lines. */
+/** @param lacks why a memory provider will not do, as in "has no tables" */
+export function checkIsDatabase(
+  settings: Settings,
+  path: string,
+  lacks: string,
+  findings: Findings,
+): void {
+  const setting = settings.at(path);
+  const providers = settings.blocks.get("broker")?.blocks.get("storage")?.list("providers") ?? [];
+  const provider = providers.find(({ name }) => name === setting?.value);
+  if (setting === undefined || provider?.text("type") !== "memory") return;
+  const says = `is a memory provider, which ${lacks}; ` +
+    `name a provider of type sqlite or postgresql in ${path}`;
+  findings.add(setting.place, setting.path, says, setting.text);
 }
 
-/** The names appear in metric labels and in log lines. */
 function checkNames(providers: readonly Block[], findings: Findings): void {
   for (const { name, place, path } of providers) {
     // deno-lint-ignore no-control-regex
