@@ -4,17 +4,10 @@ import { checkLoginBackEnd } from "../resolve/login_back_end.ts";
 import type { Block, Settings } from "../settings.ts";
 import { checkJwt } from "./jwt.ts";
 import { listenersOf, provesName } from "./listeners.ts";
-import { checkIsDatabase } from "./storage.ts";
 
 export function checkAuth(settings: Settings, findings: Findings): void {
   const broker = settings.blocks.get("broker");
   if (broker === undefined) return;
-  checkIsDatabase(
-    settings,
-    "broker.auth.users.storage",
-    "would lose users at a power cut",
-    findings,
-  );
   checkUsers(settings, findings);
   checkJwt(broker, findings);
   const backEnd = broker.blocks.get("auth")?.blocks.get("http");
@@ -32,13 +25,19 @@ function checkUsers(settings: Settings, findings: Findings): void {
   if (setting === undefined) return;
   const providers = settings.blocks.get("broker")?.blocks.get("storage")?.list("providers") ?? [];
   const provider = providers.find(({ name }) => name === setting.value);
-  if (provider?.text("type") !== "postgresql" || provider.text("acknowledge") !== "committed") {
-    return;
+  const refuse = (says: string) => findings.add(setting.place, setting.path, says, setting.text);
+  if (provider?.text("type") === "memory") {
+    refuse(
+      "is a memory provider, which would lose users at a power cut; " +
+        "name a provider of type sqlite or postgresql in broker.auth.users.storage",
+    );
+  } else if (provider?.text("type") === "postgresql") {
+    if (provider.text("acknowledge") !== "committed") return;
+    refuse(
+      "has acknowledge: committed, so a crash of the server could bring back a removed user; " +
+        "write acknowledge: synced, or name another provider in broker.auth.users.storage",
+    );
   }
-  const says =
-    "has acknowledge: committed, so a crash of the server could bring back a removed user; " +
-    "write acknowledge: synced, or name another provider in broker.auth.users.storage";
-  findings.add(setting.place, setting.path, says, setting.text);
 }
 
 function checkChoice(listener: Block, broker: Block, findings: Findings): void {

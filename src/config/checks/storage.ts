@@ -37,7 +37,6 @@ export function checkStorage(
   }
 }
 
-/** The names appear in metric labels and in log lines. */
 /** @param lacks why a memory provider will not do, as in "has no tables" */
 export function checkIsDatabase(
   settings: Settings,
@@ -54,6 +53,7 @@ export function checkIsDatabase(
   findings.add(setting.place, setting.path, says, setting.text);
 }
 
+/** The names appear in metric labels and in log lines. */
 function checkNames(providers: readonly Block[], findings: Findings): void {
   for (const { name, place, path } of providers) {
     // deno-lint-ignore no-control-regex
