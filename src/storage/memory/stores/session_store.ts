@@ -71,10 +71,7 @@ export class MemorySessionStore implements SessionStore {
     return bytes;
   }
 
-  load(): Promise<{
-    readonly sessions: readonly SessionImage[];
-    readonly groups: readonly GroupImage[];
-  }> {
+  load(): ReturnType<SessionStore["load"]> {
     const { sessions, groups } = this.copy();
     const now = this.clock.wall();
     // Sessions that were connected when the broker stopped count as offline from now.

@@ -37,7 +37,7 @@ export class SnapshotImport implements StorageImport {
       try {
         await this.#writer.sessions(sessions, groups);
       } catch (error) {
-        this.#remove(LOG_FILE);
+        removeIfThere(`${this.directory.path}/${LOG_FILE}`);
         throw error;
       }
     }
@@ -63,9 +63,5 @@ export class SnapshotImport implements StorageImport {
           `and ${LONGEST_FILE_NAME} fit; it is not moved`,
       );
     }
-  }
-
-  #remove(file: string): void {
-    removeIfThere(`${this.directory.path}/${file}`);
   }
 }

@@ -7,6 +7,7 @@ import {
   isFailedRead,
   isFailedWrite,
   isReadOnly,
+  SQLITE_BUSY,
   SQLITE_FULL,
   SQLITE_IOERR,
   SQLITE_IOERR_READ,
@@ -39,7 +40,6 @@ export const LOG_KEPT_BYTES = 64 * 1024 * 1024;
  */
 export const ALONE_BYTES = 4096;
 
-export const SQLITE_BUSY = 5;
 /**
  * The extended error code for a WAL index (`-shm` file) that cannot grow. SQLite does not report
  * that as a full disk.

@@ -1,7 +1,7 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { ReserveShare } from "../../../database/writes/reserve.ts";
-import { sqliteCode } from "../../errors/result_codes.ts";
-import { BUSY_TIMEOUT_MS, pragma, SQLITE_BUSY } from "../connection/connection.ts";
+import { SQLITE_BUSY, sqliteCode } from "../../errors/result_codes.ts";
+import { BUSY_TIMEOUT_MS, pragma } from "../connection/connection.ts";
 
 /** SQLite's own limit on the number of pages in a database. */
 const MOST_PAGES = 0xffff_fffe;
