@@ -21,7 +21,7 @@ import { LineTooLong } from "./input.ts";
 import { errorText } from "../platform/log/log.ts";
 import { quoted, visible, visibleJson } from "../platform/text/visible.ts";
 import { atOnce } from "../platform/async/steps.ts";
-import type { Dependencies } from "./main.ts";
+import type { LoadingStreams } from "./streams.ts";
 
 export interface AclCommand {
   readonly kind: "acl";
@@ -32,8 +32,6 @@ export interface AclCommand {
   readonly json: boolean;
 }
 
-type AclStreams = Pick<Dependencies, "stdout" | "stderr" | "input" | "options">;
-
 const DONE = 0;
 const REFUSED = 1;
 
@@ -43,7 +41,7 @@ const FILES_ONLY = "note: this describes the files, not the running broker, " +
 /** @param isTerminal true if a person reads standard error, and not a script */
 export async function aclCommand(
   command: AclCommand,
-  given: AclStreams,
+  given: LoadingStreams,
   isTerminal = false,
 ): Promise<number> {
   const code = await describe(command, given);
@@ -51,7 +49,7 @@ export async function aclCommand(
   return code;
 }
 
-async function describe(command: AclCommand, given: AclStreams): Promise<number> {
+async function describe(command: AclCommand, given: LoadingStreams): Promise<number> {
   const loading = loadConfiguration(command.file, given.options);
   if ("findings" in loading) {
     given.stderr(loading.findings);
@@ -124,7 +122,7 @@ function readSubject(line: string): readonly [user: string, clientId: string | u
 async function answerLines(
   explained: (user: string, clientId: string | undefined) => AclExplanation,
   json: boolean,
-  on: AclStreams,
+  on: LoadingStreams,
 ): Promise<number> {
   if (!json) on.stdout("# user\trole\tkind\tsubject\tverbs\trate\tbytes\n");
   try {
@@ -141,7 +139,7 @@ async function answerLines(
   return DONE;
 }
 
-function answerLine(explanation: AclExplanation, json: boolean, on: AclStreams): void {
+function answerLine(explanation: AclExplanation, json: boolean, on: LoadingStreams): void {
   const { user } = explanation;
   on.stdout(json ? jsonLines(explanation) : tabLines(explanation));
   const unresolved = explanation.withheld.filter(({ because }) => because === "no client id");

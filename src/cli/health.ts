@@ -12,7 +12,7 @@ import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { healthSocketName } from "../server/health_socket.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
-import type { OutputStreams } from "./main.ts";
+import type { OutputStreams } from "./streams.ts";
 
 /** Longer than the broker's own timeout for a `/health` request. */
 const ANSWER_MS = 8_000;

@@ -7,7 +7,8 @@ import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { removeIfThere } from "../platform/files.ts";
 import { CONFIGURATION_FILE, OPERATORS_FILE, TEMPLATE, USERS_FILE } from "./init_template.ts";
-import { type PasswdStreams, writePasswordFile } from "./passwd.ts";
+import { writePasswordFile } from "./passwd.ts";
+import type { CommandStreams } from "./streams.ts";
 
 export const USER = "device";
 export const OPERATOR = "admin";
@@ -15,7 +16,7 @@ export const OPERATOR = "admin";
 const PASSWORD_BYTES = 12;
 
 /** It never replaces a file. */
-export async function init(directory: string, on: PasswdStreams): Promise<number> {
+export async function init(directory: string, on: CommandStreams): Promise<number> {
   const [users, operators, configuration] = [USERS_FILE, OPERATORS_FILE, CONFIGURATION_FILE]
     .map((name) => join(directory, name));
   const userPassword = newPassword();

@@ -8,10 +8,8 @@ import { exactTextOf, NOT_TEXT } from "../platform/text/file_text.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { ifThere, overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
-import type { Dependencies } from "./main.ts";
 import type { PasswdCommand } from "./passwd_arguments.ts";
-
-export type PasswdStreams = Pick<Dependencies, "stdout" | "stderr" | "input">;
+import type { CommandStreams } from "./streams.ts";
 
 const DONE = 0;
 const REFUSED = 1;
@@ -31,7 +29,7 @@ const NEEDS_RELOAD = "note: a running broker applies this change only when you r
 /** @param isTerminal true if a person reads standard error, and not a script */
 export async function passwd(
   command: PasswdCommand,
-  on: PasswdStreams,
+  on: CommandStreams,
   isTerminal = false,
 ): Promise<number> {
   try {
@@ -52,12 +50,12 @@ export async function passwd(
   }
 }
 
-function refuse(on: PasswdStreams, { file }: PasswdCommand, says: string): number {
+function refuse(on: CommandStreams, { file }: PasswdCommand, says: string): number {
   on.stderr(`saguin: ${visible(file)}: ${says}\n`);
   return REFUSED;
 }
 
-function listUsers(text: string, command: PasswdCommand, on: PasswdStreams): number {
+function listUsers(text: string, command: PasswdCommand, on: CommandStreams): number {
   let code = DONE;
   for (const [at, written] of text.split("\n").entries()) {
     const line = readLine(written);
@@ -75,7 +73,7 @@ function listUsers(text: string, command: PasswdCommand, on: PasswdStreams): num
   return code;
 }
 
-async function edit(text: string, command: PasswdCommand, on: PasswdStreams) {
+async function edit(text: string, command: PasswdCommand, on: CommandStreams) {
   switch (command.verb) {
     case "list":
       return { text };
@@ -100,7 +98,7 @@ async function edit(text: string, command: PasswdCommand, on: PasswdStreams) {
   }
 }
 
-async function ask({ input }: PasswdStreams): Promise<string | { readonly fault: string }> {
+async function ask({ input }: CommandStreams): Promise<string | { readonly fault: string }> {
   const typed = await input.secrets(["Password: ", "The same again: "]);
   if (typed === undefined) {
     return { fault: "no password was given, or not a second time; nothing is changed" };

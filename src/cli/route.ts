@@ -8,7 +8,7 @@ import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { LineTooLong } from "./input.ts";
 import { visible, visibleJson } from "../platform/text/visible.ts";
-import type { Dependencies } from "./main.ts";
+import type { LoadingStreams } from "./streams.ts";
 
 export interface RouteCommand {
   readonly kind: "route";
@@ -17,8 +17,6 @@ export interface RouteCommand {
   readonly subject: string | undefined;
   readonly json: boolean;
 }
-
-type RouteStreams = Pick<Dependencies, "stdout" | "stderr" | "input" | "options">;
 
 /**
  * One output line of `--route`.
@@ -103,7 +101,7 @@ class RouteTable {
   }
 }
 
-export async function routeCommand(command: RouteCommand, given: RouteStreams): Promise<number> {
+export async function routeCommand(command: RouteCommand, given: LoadingStreams): Promise<number> {
   const loading = loadConfiguration(command.file, given.options);
   if ("findings" in loading) {
     given.stderr(loading.findings);
@@ -144,7 +142,7 @@ function subjectFault(subject: string, table: RouteTable): string | undefined {
   return filterFault(subject);
 }
 
-async function answerLines(table: RouteTable, json: boolean, on: RouteStreams): Promise<number> {
+async function answerLines(table: RouteTable, json: boolean, on: LoadingStreams): Promise<number> {
   if (!json) on.stdout("# topic-or-filter\tchannel\ttype\twhy\n");
   let code = DONE;
   try {

@@ -18,7 +18,7 @@ import { parseNote } from "../../storage/notes/kind.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { OutputStreams } from "../main.ts";
+import type { OutputStreams } from "../streams.ts";
 import type { ExportCommand } from "./arguments.ts";
 import { type ExportRange, exportRange, wereHandled } from "./range.ts";
 import { readChannels, type ReadingStreams, snapshotAge } from "./reading.ts";

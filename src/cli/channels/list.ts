@@ -5,7 +5,7 @@ import type { ChannelCounters, ChannelData } from "../../storage/channels/channe
 import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import { ENTRY_NOUNS } from "../../storage/opening/unconfigured.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { OutputStreams } from "../main.ts";
+import type { OutputStreams } from "../streams.ts";
 import type { ChannelsCommand } from "./arguments.ts";
 import { type ListedReader, readersOf } from "./readers.ts";
 import { readChannels, snapshotAge } from "./reading.ts";

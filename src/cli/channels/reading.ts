@@ -4,9 +4,9 @@ import { openChannels, sourceError } from "../../storage/channels/open.ts";
 import type { ChannelData } from "../../storage/channels/channel_data.ts";
 import type { Target } from "../../storage/postgresql/client/connection.ts";
 import { moment } from "../../storage/snapshot/encoding/file_header.ts";
-import type { OutputStreams } from "../main.ts";
 import { ProgressLine } from "../storage/progress_line.ts";
 import { namingUnreadableFile } from "../storage/file_error.ts";
+import type { OutputStreams } from "../streams.ts";
 
 class OutputFailed extends Error {}
 

@@ -12,7 +12,7 @@ import { sourceDatabase } from "../../storage/migrate/steps/places.ts";
 import { describeLosses, describeNeeds } from "../../storage/damage/salvage/report.ts";
 import { salvage } from "../../storage/damage/salvage/salvage.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { OutputStreams } from "../main.ts";
+import type { OutputStreams } from "../streams.ts";
 import { isFileError, namingUnreadableFile } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 

@@ -8,7 +8,7 @@ import { FileDirectory } from "../../storage/snapshot/files/directory.ts";
 import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { OutputStreams } from "../main.ts";
+import type { OutputStreams } from "../streams.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 import { checkPatiently } from "../../storage/damage/check/lasting_findings.ts";

@@ -15,7 +15,7 @@ import { sqliteToSnapshots } from "../../storage/migrate/sqlite_to_snapshots.ts"
 import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/files/file_names.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { OutputStreams } from "../main.ts";
+import type { OutputStreams } from "../streams.ts";
 import { isFileError } from "./file_error.ts";
 import type { MigrateCommand } from "./migrate_arguments.ts";
 import { ProgressLine } from "./progress_line.ts";

@@ -9,7 +9,7 @@ import { sqliteToPostgresql } from "../../storage/migrate/sqlite_to_postgresql.t
 import { placeOf } from "../../storage/postgresql/client/connection.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../../platform/text/counted.ts";
-import type { OutputStreams } from "../main.ts";
+import type { OutputStreams } from "../streams.ts";
 import { isFileError } from "./file_error.ts";
 import { nothingToMove } from "./migrate.ts";
 import { ProgressLine } from "./progress_line.ts";
