@@ -56,7 +56,7 @@ Deno.test("--backup and --restore", async (t) => {
       await assert.rejects(backUp(database, copy, { copied: half, checking() {} }), /cancelled/);
       await assert.rejects(backUp(database, copy, { copied() {}, checking: fail }), /cancelled/);
       assert.deepEqual(namesLike(directory, "copy"), []);
-      using other = Deno.openSync(`${copy}.partial`, { write: true, create: true });
+      using other = Deno.openSync(`${copy}.partial.lock`, { write: true, create: true });
       other.lockSync(true);
       await assert.rejects(
         backUp(database, copy, { copied() {}, checking() {} }),
