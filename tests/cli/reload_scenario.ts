@@ -27,6 +27,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
   const file = (place: Place) =>
     configurationText(place, {
       ...provider,
+      delayDeletions: false,
       snapshotDir: `${place.directory}/snapshots`,
       channels: channels.join("\n"),
       ingest: routes.length === 0 ? undefined : `routes: [${routes}]`,
@@ -100,7 +101,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
       await client.declare("taken");
       await client.send(amqp.publish(1, "", "taken", "mine"));
       channels.push("taken: {type: queue, filter: taken/#}");
-      assert.match(await reloaded(broker, file), /waits for a restart.* first=channels.taken /);
+      assert.match(await reloaded(broker, file), /waits for a restart.* first=channels.taken$/m);
       channels.pop();
       assert.deepEqual(await client.drain("taken"), ["mine"]);
     });
@@ -122,7 +123,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
     using publisher = await WireClient.connected(broker.port);
     for (let n = 0; n < 5; n++) await published(publisher, "old/a", "x".repeat(1_000));
     channels[0] = "old: {type: append, filter: old/#, retention_bytes: 2KiB, start: tail}";
-    assert.match(await reloaded(broker, file), /keys=1 first=channels.old.start /);
+    assert.match(await reloaded(broker, file), /keys=1 first=channels.old.start$/m);
     await broker.line(/retention removed records" channel=old by=size/);
   });
 

@@ -7,7 +7,7 @@ import { CAMPAIGN } from "../../support/campaign.ts";
 import { held, left, published, subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { until, within } from "../../support/wait.ts";
-import { WireClient } from "../../support/wire.ts";
+import { ConnectionEnded, WireClient } from "../../support/wire.ts";
 import { quickstart } from "../quickstart.ts";
 import { haproxy } from "./support/haproxy.ts";
 import { health, Load, member, serving } from "./support/plant.ts";
@@ -82,13 +82,12 @@ Deno.test("Q4 Q5 an owner that stood still past its lease writes and acknowledge
     );
   const before = await counts();
   one.signal("SIGCONT");
-  for (
-    let packet = await direct.next();
-    packet.type !== "disconnect";
-    packet = await direct.next()
-  ) {
-    assert.ok(packet.type === "puback" && packet.reasonCode === 0x83, JSON.stringify(packet));
-  }
+  await assert.rejects(async () => {
+    for (;;) {
+      const packet = await direct.next();
+      assert.ok(packet.type === "puback" && packet.reasonCode === 0x83, JSON.stringify(packet));
+    }
+  }, ConnectionEnded);
   await one.line(/another broker has taken over/);
   assert.equal((await within("its end", one.ended)).code, 1);
   assert.deepEqual(await counts(), before);
