@@ -9,7 +9,7 @@ import { type Admission, type AdmissionSlot, ConnectRate } from "../listeners/ad
 import { drain } from "../listeners/drain.ts";
 import { Handshakes } from "../listeners/handshakes.ts";
 import type { AcceptedSocket } from "../listeners/layers.ts";
-import { Listener, type Renewal } from "../listeners/listener.ts";
+import { Listener } from "../listeners/listener.ts";
 import type { Amqp } from "./amqp.ts";
 import { AmqpConnection } from "./connection/connection.ts";
 import type { Access } from "./connection/login.ts";
@@ -33,20 +33,6 @@ export class AmqpListener {
   /** @throws Error if a TLS file cannot be used */
   constructor(readonly configuration: TcpListenerConfiguration, private readonly access: Access) {
     this.socket = new Listener(configuration);
-  }
-
-  /** @throws Error that names the listener and its address */
-  bind(): void {
-    this.socket.bind();
-  }
-
-  get address(): string {
-    return this.socket.address;
-  }
-
-  /** Reloads the TLS files, and throws if the new ones cannot be used. */
-  renew(): Renewal {
-    return this.socket.renew();
   }
 
   /** The connections count towards `max_connections` together with those of other listeners. */

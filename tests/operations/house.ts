@@ -68,7 +68,7 @@ export class OperationsHouse implements AsyncDisposable {
       },
       { clock: time, timers: time, log },
     );
-    this.#listener.bind();
+    this.#listener.socket.bind();
     const routes = routesOf({
       broker: house.broker,
       configuration: house.configuration,
@@ -88,7 +88,7 @@ export class OperationsHouse implements AsyncDisposable {
   }
 
   get where() {
-    return { hostname: "127.0.0.1", port: Number(this.#listener.address.split(":").pop()) };
+    return { hostname: "127.0.0.1", port: Number(this.#listener.socket.address.split(":").pop()) };
   }
 
   get(path: string, headers: Readonly<Record<string, string>> = {}): Promise<RawAnswer> {

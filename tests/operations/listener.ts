@@ -67,12 +67,12 @@ export function openListener(
     } as OperationsListenerConfiguration,
     { clock: time, timers: time, log },
   );
-  listener.bind();
+  listener.socket.bind();
   const router = new Router(routes, new PasswordChecker(), log);
   listener.serve((request, peer) =>
     router.answer(request, peer, { name: "tcp", operators: () => users })
   );
-  const port = Number(/\d+$/.exec(listener.address)?.[0] ?? 0);
+  const port = Number(/\d+$/.exec(listener.socket.address)?.[0] ?? 0);
   return {
     listener,
     where: { hostname: "127.0.0.1", port },

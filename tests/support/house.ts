@@ -119,7 +119,7 @@ export class House implements AsyncDisposable {
     const [listener] = this.configuration.mqtt.listeners;
     if (listener.kind === "unix") throw new Error("a house has one tcp or ws listener");
     this.#listener = new MqttListener(listener);
-    this.#listener.bind();
+    this.#listener.socket.bind();
     this.#listener.serve(broker, rules, new Admission(this.configuration.limits.maxConnections));
     this.#open = true;
   }
@@ -151,7 +151,7 @@ export class House implements AsyncDisposable {
   }
 
   get port(): number {
-    return Number(this.#listener.address.split(":").pop());
+    return Number(this.#listener.socket.address.split(":").pop());
   }
 
   /** A connection that was admitted. */

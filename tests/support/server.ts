@@ -144,7 +144,7 @@ export class InProcessServer implements AsyncDisposable {
     });
     try {
       services.bindForClients();
-      services.features.operations?.bind();
+      services.bindForOperators();
       services.watchCertificates();
       const { access } = services.identities;
       this.broker = await Broker.open(context, configuration, providers, access, async (made) => {

@@ -4,7 +4,7 @@ import type { Timers } from "../../platform/time/timers.ts";
 import type { ConnectRate } from "../admission.ts";
 import { Handshakes } from "../handshakes.ts";
 import type { AcceptedSocket, LayerContext, LayeredConnection } from "../layers.ts";
-import { Listener, type ListenerConfiguration, type Renewal } from "../listener.ts";
+import { Listener, type ListenerConfiguration } from "../listener.ts";
 import { HttpConnection } from "./connection.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 
@@ -47,15 +47,6 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
   /** @throws Error if a TLS file cannot be used */
   constructor(readonly configuration: Configured) {
     this.socket = new Listener(configuration);
-  }
-
-  /** @throws Error that names the listener and the address */
-  bind(): void {
-    this.socket.bind();
-  }
-
-  get address(): string {
-    return this.socket.address;
   }
 
   /** The number of open connections, including those in their handshake. */
@@ -119,11 +110,6 @@ export class HttpListener<Configured extends ListenerConfiguration = ListenerCon
     await connection.run();
     this.#connections.delete(connection);
     if (this.#connections.size === 0) this.#allClosed?.();
-  }
-
-  /** Reads the TLS files again without applying them, and throws if they cannot be used. */
-  renew(): Renewal {
-    return this.socket.renew();
   }
 
   /** Stops accepting connections, and gives the requests in progress `ms` to be answered. */

@@ -35,17 +35,8 @@ export class MqttListener {
     this.#layers = layers;
   }
 
-  /** @throws Error that names the listener and its address */
-  bind(): void {
-    this.socket.bind();
-  }
-
   get trust(): ClientTrust | undefined {
     return this.socket.trust;
-  }
-
-  get address(): string {
-    return this.socket.address;
   }
 
   serve(

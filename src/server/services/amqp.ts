@@ -68,14 +68,9 @@ export class AmqpService {
       );
   }
 
-  /** The bound address of each listener, in the order of the configuration. */
-  get addresses(): string[] {
-    return this.#listeners.map((listener) => listener.address);
-  }
-
   /** @throws Error that names the listener and the file */
   reread(): PreparedReload {
-    const certificates = renewCertificates("certificate of an AMQP door", this.#listeners);
+    const certificates = renewCertificates("certificate of an AMQP door", this.sockets);
     return {
       apply: () => {
         certificates.apply();
@@ -87,11 +82,6 @@ export class AmqpService {
 
   get sockets(): Listener[] {
     return this.#listeners.map(({ socket }) => socket);
-  }
-
-  /** @throws Error with one sentence naming the listener and its address */
-  bind(): void {
-    for (const listener of this.#listeners) listener.bind();
   }
 
   /**
@@ -160,7 +150,7 @@ export class AmqpService {
       const { name } = listener.configuration;
       context.log.info("listening for AMQP", {
         listener: name,
-        address: listener.address,
+        address: listener.socket.address,
         acknowledge: this.#acknowledge,
       });
     }

@@ -38,18 +38,8 @@ export class HttpService {
     return this.#listeners.map(({ socket }) => socket);
   }
 
-  /** The bound address of each listener, in the order of the configuration. */
-  get addresses(): string[] {
-    return this.#listeners.map((listener) => listener.address);
-  }
-
   get #open(): number {
     return this.#listeners.reduce((sum, listener) => sum + listener.open, 0);
-  }
-
-  /** @throws Error with one sentence naming the listener and its address */
-  bind(): void {
-    for (const listener of this.#listeners) listener.bind();
   }
 
   serve(broker: HttpCore, admission: Admission): void {
@@ -80,7 +70,7 @@ export class HttpService {
         failed: (error) =>
           log.error("an HTTP request failed on an internal error", { listener: name, error }),
       });
-      log.info("listening for HTTP", { listener: name, address: listener.address });
+      log.info("listening for HTTP", { listener: name, address: listener.socket.address });
     }
   }
 
@@ -103,7 +93,7 @@ export class HttpService {
 
   /** @throws Error that names the listener, the configuration key and the file */
   reread({ http }: Configuration): PreparedReload {
-    const certificates = renewCertificates("certificate of an HTTP listener", this.#listeners);
+    const certificates = renewCertificates("certificate of an HTTP listener", this.sockets);
     return {
       apply: () => {
         certificates.apply();

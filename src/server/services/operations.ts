@@ -43,16 +43,6 @@ export class OperationsService {
     return this.#listeners.map(({ socket }) => socket);
   }
 
-  /** @throws Error with one sentence naming the listener and its address */
-  bind(): void {
-    for (const listener of this.#listeners) listener.bind();
-  }
-
-  /** The bound address of each listener, in the order of the configuration. */
-  get addresses(): string[] {
-    return this.#listeners.map((listener) => listener.address);
-  }
-
   lists(topic: string): boolean {
     return this.#dashboard?.topics?.lists(topic) ?? false;
   }
@@ -103,18 +93,19 @@ export class OperationsService {
     if (listening) return;
     for (const listener of this.#listeners) {
       const { name } = listener.configuration;
+      const { address } = listener.socket;
       listener.serve((request, peer) =>
         this.#router!.answer(request, peer, {
           name,
           operators: () => this.identities.credentials.operators.get(name),
         })
       );
-      this.on.log.info("listening for operations", { listener: name, address: listener.address });
+      this.on.log.info("listening for operations", { listener: name, address });
     }
   }
 
   reread(): PreparedReload {
-    return renewCertificates("certificate of an operations listener", this.#listeners);
+    return renewCertificates("certificate of an operations listener", this.sockets);
   }
 
   /**

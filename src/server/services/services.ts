@@ -163,8 +163,12 @@ export class Services {
 
   /** Binds the ports of clients, which are all except those of operators. */
   bindForClients(): void {
-    const { amqp, http } = this.features;
-    for (const listener of [...this.mqtt, amqp, http]) listener?.bind();
+    const ofOperators = this.features.operations?.sockets ?? [];
+    for (const socket of this.sockets) if (!ofOperators.includes(socket)) socket.bind();
+  }
+
+  bindForOperators(): void {
+    for (const socket of this.features.operations?.sockets ?? []) socket.bind();
   }
 
   /** Logs the warnings, and keeps them for the page. */
@@ -258,7 +262,7 @@ export class Services {
     for (const listener of this.mqtt) {
       const { name } = listener.configuration;
       listener.serve(this.#broker, rules, admission, identities.at(name));
-      log.info("listening", { listener: name, address: listener.address });
+      log.info("listening", { listener: name, address: listener.socket.address });
     }
   }
 
@@ -297,10 +301,10 @@ export class Services {
   get addresses(): BoundAddresses {
     const { amqp, http, operations } = this.features;
     return {
-      mqtt: this.mqtt.map((listener) => listener.address),
-      amqp: amqp?.addresses ?? [],
-      http: http?.addresses,
-      operations: operations?.addresses ?? [],
+      mqtt: this.mqtt.map(({ socket }) => socket.address),
+      amqp: amqp?.sockets.map(({ address }) => address) ?? [],
+      http: http?.sockets.map(({ address }) => address),
+      operations: operations?.sockets.map(({ address }) => address) ?? [],
       token: operations?.token,
     };
   }

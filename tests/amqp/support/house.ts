@@ -41,7 +41,7 @@ export class AmqpHouse implements AsyncDisposable {
   #serve(): void {
     const { configuration, broker } = this.house;
     this.#listener = new AmqpListener(configuration.amqp!.listeners[0], this.config.access ?? OPEN);
-    this.#listener.bind();
+    this.#listener.socket.bind();
     const admission = new Admission(configuration.limits.maxConnections);
     this.#listener.serve(this.amqp, broker.context, admission);
   }
@@ -59,7 +59,7 @@ export class AmqpHouse implements AsyncDisposable {
   }
 
   get port(): number {
-    return Number(this.#listener.address.split(":").pop());
+    return Number(this.#listener.socket.address.split(":").pop());
   }
 
   client(options: Connect = {}): Promise<AmqpClient> {

@@ -23,8 +23,8 @@ Deno.test("a stop sends a DISCONNECT only with announce_stop: true, and a takeov
 Deno.test("a stop has closed the port before it ends connections, so no quick return is reset", async () => {
   await using house = await House.open({ provider: "memory" });
   const listener = new MqttListener(house.configuration.mqtt.listeners[0]);
-  listener.bind();
-  const port = Number(listener.address.split(":")[1]);
+  listener.socket.bind();
+  const port = Number(listener.socket.address.split(":")[1]);
   listener.serve(house.broker, {}, new Admission(1));
   listener.stopAccepting();
   await listener.finishAccepted(1_000);
