@@ -3,7 +3,7 @@ import type { BridgeRule } from "../config/resolve/bridges.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { visible } from "../platform/text/visible.ts";
 import { covers, intersects } from "../topics/filter.ts";
-import { TopicHolders } from "../topics/holder.ts";
+import { holdersOf, type TopicHolders } from "../topics/holder.ts";
 import { TopicMapping } from "../topics/template.ts";
 
 type Way = "in" | "out";
@@ -20,10 +20,7 @@ export class BridgeRoutes {
   readonly #holders: TopicHolders<ChannelConfiguration>;
 
   constructor(private readonly configuration: Configuration) {
-    const { channels } = configuration;
-    this.#holders = new TopicHolders(
-      channels.flatMap((each) => each.filters.map((filter) => [filter, each] as const)),
-    );
+    this.#holders = holdersOf(configuration.channels);
   }
 
   /**

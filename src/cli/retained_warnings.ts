@@ -18,7 +18,7 @@ import { openFile } from "../storage/snapshot/encoding/file_header.ts";
 import { channelFile } from "../storage/snapshot/files/file_names.ts";
 import { FileKind } from "../storage/snapshot/encoding/format.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
-import { TopicHolders } from "../topics/holder.ts";
+import { holdersOf } from "../topics/holder.ts";
 import { counted } from "../platform/text/counted.ts";
 import { openStored } from "../storage/opening/open_stored.ts";
 
@@ -45,9 +45,7 @@ export async function retainedWarnings(
   if (channels.every(keepsAll)) return { warnings: [] };
   const provider = reached.find(({ name }) => name === retained.storage) ??
     storage.providers.get(retained.storage)!;
-  const holders = new TopicHolders(
-    channels.flatMap((channel) => channel.filters.map((filter) => [filter, channel] as const)),
-  );
+  const holders = holdersOf(channels);
   const lost = new Map<ChannelConfiguration, { count: number; readonly example: string }>();
   const isAway = provider.type === "postgresql" && !reached.includes(provider);
   let uncounted = isAway ? "those in PostgreSQL were not counted" : undefined;

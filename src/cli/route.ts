@@ -4,7 +4,7 @@ import type { ChannelConfiguration, Configuration } from "../config/configuratio
 import { hidingOutput } from "../platform/text/secret_values.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { filterFault, isAlert, isPresence, isSystem } from "../topics/filter.ts";
-import { TopicHolders } from "../topics/holder.ts";
+import { holdersOf, type TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { LineTooLong } from "./input.ts";
 import { visible, visibleJson } from "../platform/text/visible.ts";
@@ -46,11 +46,7 @@ class RouteTable {
       this.#ingest.add(filter, table, table);
     }
     this.bridges = new BridgeRoutes(configuration);
-    this.#holders = new TopicHolders(
-      configuration.channels.flatMap((channel) =>
-        channel.filters.map((filter) => [filter, channel] as const)
-      ),
-    );
+    this.#holders = holdersOf(configuration.channels);
   }
 
   /** Returns true if the broker stores what it publishes on these topics below `$SYS`. */

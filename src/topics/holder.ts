@@ -180,3 +180,12 @@ function coverTogether(filters: readonly string[], part: string): boolean {
   }
   return true;
 }
+
+/** Makes each of these channels the owner of its filters. */
+export function holdersOf<T extends { readonly filters: readonly string[] }>(
+  channels: readonly T[],
+): TopicHolders<T> {
+  return new TopicHolders(
+    channels.flatMap((channel) => channel.filters.map((filter) => [filter, channel] as const)),
+  );
+}

@@ -1,6 +1,6 @@
 /** A compiled ACL file, which finds a user's entry and builds each client's rules. */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
-import { TopicHolders } from "../../topics/holder.ts";
+import { holdersOf, type TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import { AmqpRules } from "./amqp_rules.ts";
 import { type ChannelsByName, type ClientRules, GrantedRules } from "./client_rules.ts";
@@ -34,11 +34,7 @@ export class Acl {
   ) {
     this.amqp = new AmqpRules(document, "auth" in aclContext);
     this.#channels = channelsByName(aclContext.channels);
-    this.#holders = new TopicHolders(
-      aclContext.channels.flatMap((channel) =>
-        channel.filters.map((filter) => [filter, channel] as const)
-      ),
-    );
+    this.#holders = holdersOf(aclContext.channels);
     this.broadRates = broadRates(aclContext);
   }
 

@@ -7,7 +7,7 @@ import { RESERVED_PREFIX } from "../../broker/session/delivery.ts";
 import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
 import { type Message, utf8Length } from "../../storage/record.ts";
 import { levels } from "../../topics/filter.ts";
-import { TopicHolders } from "../../topics/holder.ts";
+import { holdersOf, type TopicHolders } from "../../topics/holder.ts";
 import { cited } from "../reading.ts";
 
 /** The broker adds these User Properties to a delivery, so a stored one would contradict them. */
@@ -20,11 +20,7 @@ export class RecordAdmission {
     private readonly configuration: Configuration,
     private readonly channel: ChannelConfiguration,
   ) {
-    this.#holders = new TopicHolders(
-      configuration.channels.flatMap((each) =>
-        each.filters.map((filter) => [filter, each] as const)
-      ),
-    );
+    this.#holders = holdersOf(configuration.channels);
   }
 
   /** A JSON string can need six characters for each byte. The cap is the runtime's longest string. */

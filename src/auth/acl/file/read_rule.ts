@@ -6,7 +6,7 @@ import { quoted } from "../../../platform/text/visible.ts";
 import { list } from "../../../config/values/reading.ts";
 import { expandBraces } from "../../../topics/braces.ts";
 import { filterFault, intersects, isFault, levelEnd, levels } from "../../../topics/filter.ts";
-import { TopicHolders } from "../../../topics/holder.ts";
+import { holdersOf, type TopicHolders } from "../../../topics/holder.ts";
 import {
   AMQP_VERBS,
   type AmqpRule,
@@ -54,11 +54,7 @@ export class RuleReader {
     this.#systemTopics = aclContext.systemTopics;
     this.#maxTopicLevels = aclContext.maxTopicLevels;
     this.#channels = new Map(aclContext.channels.map((channel) => [channel.name, channel]));
-    this.#holders = new TopicHolders(
-      aclContext.channels.flatMap((channel) =>
-        channel.filters.map((filter): [string, ChannelConfiguration] => [filter, channel])
-      ),
-    );
+    this.#holders = holdersOf(aclContext.channels);
   }
 
   /** For an invalid rule it reports the errors and returns undefined. */

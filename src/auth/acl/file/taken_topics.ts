@@ -5,7 +5,7 @@
 import type { ChannelConfiguration, Configuration } from "../../../config/configuration.ts";
 import type { Steps } from "../../../platform/async/steps.ts";
 import { covers } from "../../../topics/filter.ts";
-import { TopicHolders } from "../../../topics/holder.ts";
+import { holdersOf, type TopicHolders } from "../../../topics/holder.ts";
 import type { AclDocument, Role, Rule, Verb } from "./document.ts";
 import { forAnyLevel } from "../substitution.ts";
 
@@ -25,9 +25,7 @@ export function* takenTopics(
 ): Steps<TakenTopics[]> {
   const taken: TakenTopics[] = [];
   if (channels.length === 0) return taken;
-  const holders = new TopicHolders(
-    channels.flatMap((channel) => channel.filters.map((filter) => [filter, channel] as const)),
-  );
+  const holders = holdersOf(channels);
   // A login source can give a user any role alone.
   const companions = auth === undefined ? yield* companionsOf(document) : undefined;
   for (const role of document.roles.values()) {
