@@ -4,6 +4,7 @@ import { sparkplugSender } from "../ingest/facts/sender.ts";
 import type { TableWills } from "../ingest/facts/known_wills.ts";
 import { EVERY_ROW } from "../ingest/maintenance/removal.ts";
 import { isOutdatedRow } from "../ingest/payloads/sparkplug_marks.ts";
+import { jsonValue } from "../platform/text/decoding.ts";
 import {
   DOCUMENT,
   IMPORTED_ID,
@@ -253,11 +254,8 @@ export function storedRow(
   facts?: RowFacts,
 ): WatchedRow {
   return new WatchedRow(topic, time, id, () => {
-    try {
-      return { doc, parsed: JSON.parse(doc) };
-    } catch {
-      // Another program has written something that is no JSON, which has no readings.
-      return { doc: "{}" };
-    }
+    const parsed = jsonValue(doc);
+    // Another program may have written something that is no JSON, which has no readings.
+    return parsed === undefined ? { doc: "{}" } : { doc, parsed };
   }, facts);
 }

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
@@ -373,8 +374,4 @@ function listen({ host, port }: Address): Deno.TcpListener {
 function hostPort({ hostname: written, port }: Omit<Deno.NetAddr, "transport">): string {
   const hostname = written.replace(/^::ffff:(?=\d+\.)/, "");
   return hostname.includes(":") ? `[${hostname}]:${port}` : `${hostname}:${port}`;
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

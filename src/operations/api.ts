@@ -1,3 +1,4 @@
+import { percentDecoded } from "../platform/text/decoding.ts";
 import type { Clock } from "../platform/time/clock.ts";
 import { type Actions, PAYLOAD_SCOPE } from "./actions.ts";
 import {
@@ -96,11 +97,8 @@ function failure(status: number, reason: string): HttpResponse {
 }
 
 function levelsOf(rest: string): string[] | undefined {
-  try {
-    return rest.replace(/\/$/, "").split("/").map(decodeURIComponent);
-  } catch {
-    return undefined;
-  }
+  const levels = rest.replace(/\/$/, "").split("/").map(percentDecoded);
+  return levels.every((level) => level !== undefined) ? levels : undefined;
 }
 
 /** For a nested name such as `a.b` in the parameter `columns`, the whole field `a` is returned. */

@@ -1,3 +1,4 @@
+import { bisect } from "../../platform/collections/bisect.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { QueueEntry } from "./entry.ts";
 
@@ -145,15 +146,10 @@ class PriorityLevel {
   }
 
   #insert(entry: QueueEntry): void {
-    let low = this.#head;
-    let high = this.#returned.length;
-    while (low < high) {
-      const middle = low + high >> 1;
-      if (this.#returned[middle].seq < entry.seq) low = middle + 1;
-      else high = middle;
-    }
-    if (low === this.#head && low > 0) this.#returned[--this.#head] = entry;
-    else this.#returned.splice(low, 0, entry);
+    const returned = this.#returned;
+    const at = bisect(this.#head, returned.length, (i) => returned[i].seq < entry.seq);
+    if (at === this.#head && at > 0) returned[--this.#head] = entry;
+    else returned.splice(at, 0, entry);
   }
 
   first(): QueueEntry | undefined {

@@ -10,6 +10,7 @@ import type { ReadFile } from "../../config/named_files.ts";
 import { ALGORITHMS_BY_KEY } from "../../config/table/jwt.ts";
 import { unreadable } from "../../config/walk.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { jsonValue } from "../../platform/text/decoding.ts";
 import { encodingOf, textOf } from "../../platform/text/file_text.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 
@@ -133,13 +134,8 @@ export function setOfKeys(keys: readonly TokenKey[]): { keys: object[] } {
 }
 
 export function readKeySet(bytes: Uint8Array, skip?: KeySkipped): KeysReading {
-  let set: unknown;
-  try {
-    set = JSON.parse(textOf(bytes));
-  } catch {
-    return "is not JSON";
-  }
-  return keysOfSet(set, skip);
+  const set = jsonValue(textOf(bytes));
+  return set === undefined ? "is not JSON" : keysOfSet(set, skip);
 }
 
 /** Reads public keys and certificates. A certificate only carries its key; its dates do not count. */

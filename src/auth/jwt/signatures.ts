@@ -3,6 +3,7 @@ import { compactVerify } from "jose/jws/compact/verify";
 import { decodeProtectedHeader } from "jose/decode/protected_header";
 import { importJWK } from "jose/key/import";
 import { Slots } from "../../platform/async/slots.ts";
+import { isObject } from "../../platform/json_object.ts";
 import type { TokenKey } from "./keys.ts";
 
 const CHECKS_AT_ONCE = 4;
@@ -78,9 +79,7 @@ export class Signatures {
 function claimsIn(payload: Uint8Array): SignedClaims["claims"] {
   try {
     const claims = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(payload));
-    return typeof claims === "object" && claims !== null && !Array.isArray(claims)
-      ? claims
-      : undefined;
+    return isObject(claims) ? claims : undefined;
   } catch {
     return undefined;
   }

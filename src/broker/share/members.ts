@@ -1,3 +1,4 @@
+import { bisect } from "../../platform/collections/bisect.ts";
 import type { Message, QoS } from "../../storage/record.ts";
 import { slice } from "../../topics/partition.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
@@ -132,14 +133,7 @@ export class Members {
   }
 
   #after(clientId: string): number {
-    let low = 0;
-    let high = this.#all.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#all[middle].session.clientId <= clientId) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return bisect(0, this.#all.length, (i) => this.#all[i].session.clientId <= clientId);
   }
 
   #highest(index: number, suits: (member: Member) => boolean): Member | undefined {

@@ -1,6 +1,7 @@
 import { POSITIONS, type SeekTarget, seekTargetOf } from "../../broker/control/seek_target.ts";
 import type { Limits } from "../../config/configuration.ts";
 import { listed, type RequestHead } from "../../listeners/request_head.ts";
+import { percentDecoded } from "../../platform/text/decoding.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { filterFault, levels } from "../../topics/filter.ts";
 import { readCursor, type RecordCursor } from "./cursor.ts";
@@ -73,9 +74,7 @@ export function readRecordRange(
 function queryOf(target: string): URLSearchParams {
   const mark = target.indexOf("?");
   const text = mark < 0 ? "" : target.slice(mark + 1);
-  try {
-    decodeURIComponent(text);
-  } catch {
+  if (percentDecoded(text) === undefined) {
     throw malformed("the query is not percent-encoded UTF-8; write % as %25");
   }
   return new URLSearchParams(text.replace(/(?<=[=/])\+(?=$|[&/])/g, "%2B"));
