@@ -321,27 +321,16 @@ function hasRoom({ text }: Token, waitingBytes: number, mostBytes: number): bool
 }
 
 function policyOf(jwt: JwtConfiguration): string {
-  const {
-    algorithms,
-    issuer,
-    audience,
-    userClaim,
-    matchUser,
-    clientIdClaim,
-    rolesClaim,
-    aclClaim,
-    requireExpiry,
-  } = jwt;
   const decisive = [
-    algorithms,
-    issuer,
-    audience,
-    userClaim,
-    matchUser,
-    clientIdClaim,
-    rolesClaim,
-    aclClaim,
-    requireExpiry,
+    jwt.algorithms,
+    jwt.issuer,
+    jwt.audience,
+    jwt.userClaim,
+    jwt.matchUser,
+    jwt.clientIdClaim,
+    jwt.rolesClaim,
+    jwt.aclClaim,
+    jwt.requireExpiry,
   ];
   return createHash("sha256").update(JSON.stringify(decisive)).digest("base64url").slice(0, 6);
 }

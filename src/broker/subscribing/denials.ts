@@ -29,16 +29,13 @@ export function deniedWill(
   will: StoredWill,
   route: Route,
 ): Refusal | undefined {
-  if (rules.denies("will")) return WILL;
-  if (will.retain && route.kind === "broadcast" && rules.denies("retained")) return RETAINED;
-  if (will.qos === 2 && rules.denies("qos2")) return QOS2;
-  return undefined;
+  return rules.denies("will") ? WILL : deniedPublish(rules, will, route);
 }
 
-/** A refusal closes the connection. */
+/** The refusal of a PUBLISH closes the connection. */
 export function deniedPublish(
   rules: ClientRules,
-  request: PublishRequest,
+  request: Pick<PublishRequest, "retain" | "qos">,
   route: Route,
 ): Refusal | undefined {
   if (request.retain && route.kind === "broadcast" && rules.denies("retained")) return RETAINED;

@@ -100,9 +100,13 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
  * Requiring `application/json` protects against cross-site requests: an HTML form cannot send this
  * type, and a script of another site needs a CORS preflight.
  */
-export async function jsonBodyOf(request: HttpRequest, most?: number): Promise<Body | undefined> {
+export async function jsonBodyOf(
+  request: HttpRequest,
+  what: string,
+  most?: number,
+): Promise<Body | undefined> {
   if (!/^application\/json\s*(;|$)/i.test(single(request.head, "content-type") ?? "")) {
-    throw new HttpError(415, "an action takes Content-Type: application/json");
+    throw new HttpError(415, `${what} takes Content-Type: application/json`);
   }
   const bytes = await request.body(most);
   if ("status" in bytes) throw new HttpError(bytes.status, bytes.reason);
@@ -110,7 +114,7 @@ export async function jsonBodyOf(request: HttpRequest, most?: number): Promise<B
 }
 
 async function bodyOf(request: HttpRequest, keys: readonly string[]): Promise<Body> {
-  const body = await jsonBodyOf(request);
+  const body = await jsonBodyOf(request, "an action");
   if (
     body &&
     Object.entries(body).every(([key, value]) => keys.includes(key) && typeof value !== "object")

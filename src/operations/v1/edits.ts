@@ -65,7 +65,7 @@ export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRo
         : gate.run(request, operator, async (logged) => {
           try {
             const { delete_rows, retained = false, ...body } =
-              await jsonBodyOf(request, LARGEST_BODY_BYTES) ?? {};
+              await jsonBodyOf(request, "an action", LARGEST_BODY_BYTES) ?? {};
             const change = changeIn(body);
             describe(change, logged);
             if (retained !== false) {

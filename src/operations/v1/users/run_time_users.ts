@@ -13,12 +13,11 @@ import {
   type HttpRequest,
   type HttpResponse,
   jsonResponse,
-  objectIn,
 } from "../../../listeners/http/message.ts";
-import { single } from "../../../listeners/request_head.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import type { Caller } from "../../access.ts";
 import type { Actions } from "../../actions.ts";
+import { jsonBodyOf } from "../actions.ts";
 import { Listing, type Shape, visitAll } from "../listing.ts";
 import type { HttpRoute } from "../../router.ts";
 
@@ -164,17 +163,8 @@ async function listUsers(
   }, ({ user }) => rowOf(users, user));
 }
 
-/**
- * A form of another site cannot send this content type, and its scripts would need a preflight,
- * which is never answered.
- */
 async function bodyOf(request: HttpRequest, fields: readonly string[]): Promise<UserBody> {
-  if (!/^application\/json\s*(;|$)/i.test(single(request.head, "content-type") ?? "")) {
-    throw new HttpError(415, "a change of a user takes Content-Type: application/json");
-  }
-  const bytes = await request.body();
-  if ("status" in bytes) throw new HttpError(bytes.status, bytes.reason);
-  const body = objectIn(bytes);
+  const body = await jsonBodyOf(request, "a change of a user");
   const keys = ["name", ...fields];
   if (body !== undefined && Object.keys(body).every((key) => keys.includes(key))) return body;
   throw new HttpError(400, `the body is a JSON object with no other keys than ${keys.join(", ")}`);
