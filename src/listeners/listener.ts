@@ -1,4 +1,4 @@
-import { setTimeout as pause } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
@@ -221,7 +221,7 @@ export class Listener {
     while (!this.#closed) {
       const wait = rate?.next() ?? 0;
       if (wait > 0) {
-        await pause(Math.max(wait, SHORTEST_WAIT_MS));
+        await sleep(Math.max(wait, SHORTEST_WAIT_MS));
         continue;
       }
       let accepted: AcceptedSocket;
@@ -236,7 +236,7 @@ export class Listener {
           });
         }
         failing = true;
-        await pause(EXHAUSTED_MS);
+        await sleep(EXHAUSTED_MS);
         continue;
       }
       failing = false;

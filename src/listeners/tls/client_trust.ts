@@ -5,7 +5,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { type Certificate, readCertificate } from "../../platform/tls/certificate.ts";
-import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "../../platform/tls/der.ts";
+import { type DerValue, expect, ifDer, SEQUENCE, valuesIn } from "../../platform/tls/der.ts";
 import { DistinguishedName } from "../../platform/tls/distinguished_name.ts";
 import { runtimeCanJudge } from "../../platform/tls/runtime_checks.ts";
 import { verifyChain } from "../../platform/tls/verifier.ts";
@@ -127,17 +127,14 @@ export function revokedBy(pem: string): Revocations | undefined {
   if (lists.length === 0 || lists.length < pem.split("-----BEGIN X509 CRL").length - 1) {
     return undefined;
   }
-  try {
+  return ifDer(() => {
     const read = lists.map(readList).sort((a, b) => a.expiryMs < b.expiryMs ? -1 : 1);
     return {
       serials: new Set(read.flatMap(({ serials }) => serials)),
       expiries: new Map(read.map(({ issuer, expiryMs }) => [issuerId(issuer), expiryMs])),
       issuers: read.map(({ issuer }) => issuer),
     };
-  } catch (error) {
-    if (error instanceof NotDer) return undefined;
-    throw error;
-  }
+  });
 }
 
 /** `expiryMs` is the list's `nextUpdate`, or Infinity if it has none. */

@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { commonNames } from "./certificate_name.ts";
-import { type DerValue, encodedLength, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
+import { type DerValue, encodedLength, expect, ifDer, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 import { DistinguishedName } from "./distinguished_name.ts";
 
 const BOOLEAN = 0x01;
@@ -191,12 +191,7 @@ export class Certificate {
 }
 
 export function readCertificate(der: Uint8Array): Certificate | undefined {
-  try {
-    return new Certificate(der);
-  } catch (error) {
-    if (error instanceof NotDer) return undefined;
-    throw error;
-  }
+  return ifDer(() => new Certificate(der));
 }
 
 /** An entry that cannot be parsed is skipped. */

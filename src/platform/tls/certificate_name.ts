@@ -3,7 +3,7 @@
  * parses the DER itself, because a crafted name can make the text form of these fields misleading.
  * It does not verify the certificate.
  */
-import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
+import { type DerValue, expect, ifDer, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 import { latin1, textOf } from "./der_text.ts";
 
 const SET = 0x31;
@@ -50,24 +50,16 @@ export function certificateName(
   der: Uint8Array,
   from: "auto" | "common_name" | "subject" = "auto",
 ): string | undefined {
-  try {
+  return ifDer(() => {
     const reader = new SubjectReader(der);
     if (from === "subject") return reader.subject() || undefined;
     return from === "auto" ? reader.name() : reader.commonNames().next().value;
-  } catch (error) {
-    if (error instanceof NotDer) return undefined;
-    throw error;
-  }
+  });
 }
 
 /** Returns an empty list if the names cannot be read. */
 export function commonNames(der: Uint8Array): string[] {
-  try {
-    return [...new SubjectReader(der).commonNames()];
-  } catch (error) {
-    if (error instanceof NotDer) return [];
-    throw error;
-  }
+  return ifDer(() => [...new SubjectReader(der).commonNames()]) ?? [];
 }
 
 class SubjectReader {

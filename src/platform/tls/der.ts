@@ -11,6 +11,16 @@ export interface DerValue {
 
 export class NotDer extends Error {}
 
+/** Returns undefined if `read` finds malformed DER. */
+export function ifDer<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof NotDer) return undefined;
+    throw error;
+  }
+}
+
 export function expect(value: DerValue | undefined, tag: number): DerValue {
   if (value?.tag !== tag) throw new NotDer();
   return value;

@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
+import { type DerValue, expect, ifDer, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 
 const INTEGER = 0x02;
 const BIT_STRING = 0x03;
@@ -34,13 +34,10 @@ interface RsaKey {
 
 /** Takes a SubjectPublicKeyInfo. Returns undefined for a key that is not RSA. */
 export function rsaKeyOf(publicKey: Buffer): RsaKey | undefined {
-  try {
+  return ifDer(() => {
     const [modulus, exponent] = integerPair(keyBytes(publicKey));
     return { modulus, exponent, bits: modulus.toString(2).length };
-  } catch (error) {
-    if (error instanceof NotDer) return undefined;
-    throw error;
-  }
+  });
 }
 
 /**
