@@ -9,7 +9,6 @@ import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { storeRows } from "../../storage/notes/rows.ts";
 import { TOKEN_KEYS } from "../../storage/notes/broker_kinds.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import {
@@ -176,8 +175,7 @@ export class KeyServer {
     try {
       const notes = new NoteStore(provider, TOKEN_KEYS);
       // A provider fills up during an outage, which is when a restart needs the right keys.
-      const row = { ...notes.row(NOTE, note, clock.wall()), usesReserve: true };
-      const stored = storeRows(provider, [row]);
+      const stored = notes.writeWithReserve(NOTE, note, clock.wall());
       provider.hurry?.();
       await stored;
       await provider.flush?.();

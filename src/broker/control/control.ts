@@ -1,3 +1,4 @@
+import { CHANNEL_VERBS } from "../../auth/acl/file/document.ts";
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { utf8Text } from "../../platform/text/decoding.ts";
 import type { Context } from "../context.ts";
@@ -12,7 +13,6 @@ import {
   refusal,
   responseTopic,
   utf8,
-  VERBS,
   type Verbs,
 } from "./request.ts";
 import { seek } from "./seek.ts";
@@ -37,7 +37,7 @@ export class ControlTopics {
     groups: ControlDependencies["groups"],
     channels: ReadonlyMap<string, ChannelConfiguration>,
     hangUp: (clientId: string) => boolean,
-    verbs: Verbs = (_session, channel) => VERBS[channel.kind],
+    verbs: Verbs = (_session, channel) => CHANNEL_VERBS[channel.kind],
     mayHangUp: (session: Session) => boolean = () => true,
   ) {
     this.#deps = {

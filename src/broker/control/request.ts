@@ -1,3 +1,4 @@
+import type { Verb } from "../../auth/acl/file/document.ts";
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { type Headers, newMessage, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
@@ -19,16 +20,7 @@ export interface ControlRequest {
   readonly publish: PublishRequest;
 }
 
-export type ControlVerb = "write" | "read" | "seek" | "delete" | "consume";
-
-/** Clients see the verbs in this order in a channel's description. */
-export const VERBS: Readonly<Record<Channel["kind"], readonly ControlVerb[]>> = {
-  append: ["write", "read", "seek"],
-  latest: ["write", "read", "delete"],
-  queue: ["write", "consume"],
-};
-
-export type Verbs = (session: Session, channel: Channel) => readonly ControlVerb[];
+export type Verbs = (session: Session, channel: Channel) => readonly Verb[];
 
 export interface ControlDependencies {
   readonly context: Context;

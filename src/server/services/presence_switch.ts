@@ -3,7 +3,7 @@ import { eraseValues } from "../../broker/channels/erasing.ts";
 import type { BoundAddress } from "../../broker/presence/connections.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Listener } from "../../listeners/listener.ts";
-import { StorageFailure } from "../../storage/contract.ts";
+import { failureOfWrite } from "../../storage/contract.ts";
 import { PRESENCE_STATES } from "../../topics/filter.ts";
 import type { AmqpService } from "./amqp.ts";
 import type { PresenceService } from "./presence.ts";
@@ -76,11 +76,8 @@ export class PresenceSwitch {
   async #removeStates(): Promise<void> {
     const { retained, context: { log } } = this.broker();
     if (retained.size() === 0) return;
-    try {
-      await eraseValues(retained, `${PRESENCE_STATES}#`);
-    } catch (error) {
-      if (!(error instanceof StorageFailure)) throw error;
-      log.error("cannot remove the presence states of an earlier run", { error: error.message });
-    }
+    const failure = await failureOfWrite(eraseValues(retained, `${PRESENCE_STATES}#`));
+    if (failure === undefined) return;
+    log.error("cannot remove the presence states of an earlier run", { error: failure.message });
   }
 }

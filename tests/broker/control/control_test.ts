@@ -3,7 +3,7 @@ import { AppendChannel } from "../../../src/broker/channels/append/channel.ts";
 import { LatestChannel } from "../../../src/broker/channels/latest/channel.ts";
 import { QueueChannel } from "../../../src/broker/channels/queue/channel.ts";
 import { ControlTopics } from "../../../src/broker/control/control.ts";
-import type { ControlVerb } from "../../../src/broker/control/request.ts";
+import type { Verb } from "../../../src/auth/acl/file/document.ts";
 import type { PublishRequest } from "../../../src/broker/publishing/publish.ts";
 import type { Refusal } from "../../../src/broker/refusals/reason.ts";
 import { type Placement, Routes } from "../../../src/broker/routes.ts";
@@ -20,7 +20,7 @@ class ControlRig extends CoreRig {
   work!: QueueChannel;
   readonly hungUp: string[] = [];
   readonly connected = new Set<string>();
-  denied = new Set<ControlVerb | "disconnect">();
+  denied = new Set<Verb | "disconnect">();
   #control!: ControlTopics;
   #routes!: Routes<Channel>;
 
@@ -100,7 +100,7 @@ class ControlRig extends CoreRig {
     );
   }
 
-  #granted(verbs: ControlVerb[]): ControlVerb[] {
+  #granted(verbs: Verb[]): Verb[] {
     return verbs.filter((verb) => !this.denied.has(verb));
   }
 
@@ -239,7 +239,7 @@ Deno.test("the catalogue says what a channel is, as written", async () => {
 
 Deno.test("an unknown channel and one without a verb have the same empty answer", async () => {
   const rig = await ControlRig.open();
-  rig.denied = new Set<ControlVerb>(["write", "consume"]);
+  rig.denied = new Set<Verb>(["write", "consume"]);
   for (const name of ["nosuch", "work"]) {
     const asker = rig.session("asker");
     assert.equal(await rig.ask(asker, `$saguin/catalogue/${name}`, ""), undefined);
