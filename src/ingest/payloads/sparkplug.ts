@@ -14,7 +14,7 @@ import {
 import { INVALID } from "./invalid_values.ts";
 import { jsonText, serialised, type SerialisedJson } from "./json_text.ts";
 import type { Births } from "./sparkplug_births.ts";
-import { type Declarations, packDeclarations } from "./sparkplug_declarations.ts";
+import { Declarations, packDeclarations } from "./sparkplug_declarations.ts";
 import { OUTDATED, OVERTAKEN } from "./sparkplug_marks.ts";
 import {
   contentOf,
@@ -76,6 +76,16 @@ const NO_MEMBERS = serialised({});
 type KnownBirths =
   & Pick<Births, "remember" | "of">
   & Partial<Pick<Births, "runOf" | "died" | "isOvertaken" | "usedAlias">>;
+
+/** Remembers births in memory only, for decoding a few messages outside any table. */
+export function unstoredBirths(): KnownBirths {
+  const declared = new Map<string, Declarations>();
+  return {
+    of: (sender) => declared.get(sender),
+    remember: (topic, packed) =>
+      void declared.set(readSparkplugTopic(topic).sender, Declarations.unpack(packed)),
+  };
+}
 
 type ValueKeys = readonly ("metrics" | "commands")[];
 

@@ -1,7 +1,5 @@
 /** Reads the last messages of Sparkplug nodes and devices that no table decodes. */
-import { decodeSparkplug } from "../../ingest/payloads/sparkplug.ts";
-import { Declarations } from "../../ingest/payloads/sparkplug_declarations.ts";
-import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
+import { decodeSparkplug, unstoredBirths } from "../../ingest/payloads/sparkplug.ts";
 import type { Pace } from "../../platform/async/pace.ts";
 import { sparkplugSender } from "../../ingest/facts/sender.ts";
 import type { SeenTopic } from "../topics/seen.ts";
@@ -54,12 +52,7 @@ export class SparkplugMessages {
 
   /** Decodes the last messages of these topics in turn, since a birth names the metrics of the next. */
   #decoded(...topics: string[]): (SparkplugDocument | undefined)[] {
-    const declared = new Map<string, Declarations>();
-    const births = {
-      of: (sender: string) => declared.get(sender),
-      remember: (topic: string, packed: Uint8Array) =>
-        void declared.set(readSparkplugTopic(topic).sender, Declarations.unpack(packed)),
-    };
+    const births = unstoredBirths();
     return topics.map((topic) => {
       const [seen] = this.#topics.get(topic) ?? [];
       if (!seen || seen.bytes > Math.min(seen.payload.length, this.longest)) return undefined;

@@ -1,8 +1,6 @@
 /** Finds the format of some payloads, and the rows that a table would make of them. */
 import { withInvalidValues } from "../../ingest/payloads/invalid_values.ts";
-import { decodeSparkplug } from "../../ingest/payloads/sparkplug.ts";
-import { Declarations } from "../../ingest/payloads/sparkplug_declarations.ts";
-import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
+import { decodeSparkplug, unstoredBirths } from "../../ingest/payloads/sparkplug.ts";
 import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { influxLines, parsedPayload } from "./fields.ts";
 import type { TopicPayload } from "./siblings.ts";
@@ -44,12 +42,7 @@ function ownValues(payload: Uint8Array): PayloadObject {
 
 /** Reads the metrics of Sparkplug messages, with the names from the births among `samples`. */
 function sparkplugLayout(samples: readonly ReceivedPayload[]): PayloadLayout {
-  const declared = new Map<string, Declarations>();
-  const births = {
-    of: (sender: string) => declared.get(sender),
-    remember: (topic: string, packed: Uint8Array) =>
-      void declared.set(readSparkplugTopic(topic).sender, Declarations.unpack(packed)),
-  };
+  const births = unstoredBirths();
   const isValue = ([name]: [string, unknown]) =>
     !/^(alias \d+$|bdSeq$|(Node|Device) Control\/|Properties\/)/.test(name);
   const rowsOf = ({ topic, payload }: ReceivedPayload) => {
