@@ -10,7 +10,6 @@ import type { Identify } from "../handshake.ts";
 import { OpeningConnection, type OpeningContext } from "./opening.ts";
 import type { OriginRules } from "../../listeners/origin.ts";
 import { webSocketLayer } from "./web_socket_layer.ts";
-import type { ClientTrust } from "../../listeners/tls/client_trust.ts";
 import { dialectsOf } from "../peers/dialect.ts";
 import type { MqttCore } from "../core.ts";
 import type { Peers } from "../../broker/peers/peers.ts";
@@ -33,10 +32,6 @@ export class MqttListener {
       layers.push(webSocketLayer(() => this.#origins!));
     }
     this.#layers = layers;
-  }
-
-  get trust(): ClientTrust | undefined {
-    return this.socket.trust;
   }
 
   serve(

@@ -34,6 +34,7 @@ import { unlessLocked } from "../../platform/locked_files.ts";
 const GOODBYE_MS = 5_000;
 
 export class AmqpService {
+  readonly sockets: readonly Listener[];
   readonly #listeners: readonly AmqpListener[];
   /** In the order of the listeners. */
   readonly #logins: readonly ListenerLogins[];
@@ -51,6 +52,7 @@ export class AmqpService {
     const { listeners } = configuration;
     this.#logins = listeners.map((listener) => new ListenerLogins(identities, listener.name));
     this.#listeners = listeners.map((listener, i) => new AmqpListener(listener, this.#logins[i]));
+    this.sockets = this.#listeners.map(({ socket }) => socket);
     const { definitionsFile: file } = configuration;
     const definitions = file === undefined
       ? undefined
@@ -78,10 +80,6 @@ export class AmqpService {
       },
       report: certificates.report,
     };
-  }
-
-  get sockets(): Listener[] {
-    return this.#listeners.map(({ socket }) => socket);
   }
 
   /**

@@ -26,16 +26,14 @@ const CONNECTION_BYTES = 8_000;
 const TOO_MANY = "the broker has as many connections as limits.max_connections allows";
 
 export class HttpService {
+  readonly sockets: readonly Listener[];
   readonly #listeners: readonly HttpListener[];
   #router: ApplicationRouter | undefined;
 
   /** @throws Error that names the listener, the configuration key and the file */
   constructor(private configuration: HttpConfiguration, private readonly identities: Identities) {
     this.#listeners = configuration.listeners.map((listener) => new HttpListener(listener));
-  }
-
-  get sockets(): Listener[] {
-    return this.#listeners.map(({ socket }) => socket);
+    this.sockets = this.#listeners.map(({ socket }) => socket);
   }
 
   get #open(): number {

@@ -16,6 +16,7 @@ import { Dashboard } from "../../operations/dashboard.ts";
 import { renewCertificates } from "./certificates.ts";
 
 export class OperationsService {
+  readonly sockets: readonly Listener[];
   readonly #listeners: readonly OperationsListener[];
   #router: Router | undefined;
   /**
@@ -37,10 +38,7 @@ export class OperationsService {
     this.#listeners = configuration.listeners.map((listener) =>
       new OperationsListener(listener, on)
     );
-  }
-
-  get sockets(): Listener[] {
-    return this.#listeners.map(({ socket }) => socket);
+    this.sockets = this.#listeners.map(({ socket }) => socket);
   }
 
   lists(topic: string): boolean {
