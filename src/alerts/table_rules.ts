@@ -155,8 +155,7 @@ export class TableRules {
     const all = asked.filter((each) => this.#isInForce(each));
     const rules = all.map(({ rule }) => rule);
     // These are read first, so that a message that gets its row meanwhile is not missed.
-    const unstored = [];
-    for (const each of all) unstored.push(await this.#unstoredFor(each));
+    const unstored = await Array.fromAsync(all, (each) => this.#unstoredFor(each));
     const lastRows = [];
     for (const rule of rules) {
       lastRows.push(rule.value ? undefined : await storedDevices(store, rule));

@@ -3,7 +3,6 @@ import type { Broker } from "../../broker/broker.ts";
 import type { AddedChannels } from "../../broker/lifecycle/added_channels.ts";
 import { growsInto, isSameTable } from "../../config/in_force.ts";
 import { tablesByName, withoutRetention } from "../../config/ingest/table.ts";
-import type { PreparedReload } from "../../config/prepared_reload.ts";
 import type { RetentionChanges } from "../deletions/retention_changes.ts";
 import type { IngestService } from "../services/ingest.ts";
 import { leavingChannels, logFormerChannels } from "../warnings/former_channels.ts";
@@ -97,8 +96,7 @@ export function reloadIngest(
  */
 export function reloadWithLimits(changes: () => RetentionChanges, ...parts: Prepare[]): Prepare {
   return async (now, next, isConfirmed) => {
-    const steps: PreparedReload[] = [];
-    for (const prepare of parts) steps.push(await prepare(now, next));
+    const steps = await Array.fromAsync(parts, (prepare) => prepare(now, next));
     let setLimits: () => void;
     let stored: Promise<void>;
     return {

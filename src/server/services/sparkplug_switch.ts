@@ -4,7 +4,7 @@ import type { Ingest } from "../../ingest/ingest.ts";
 import type { Problem } from "../../platform/problem.ts";
 import type { Certificates } from "../../sparkplug/certificates.ts";
 import type { Rebirths } from "../../sparkplug/rebirths.ts";
-import { StorageFailure } from "../../storage/contract.ts";
+import { failureOfWrite } from "../../storage/contract.ts";
 import { CERTIFICATES } from "../../topics/filter.ts";
 import type { Prepare } from "../reload/reload.ts";
 
@@ -84,14 +84,10 @@ export class SparkplugSwitch {
   /** The certificates stay guarded until they are gone. After a failure, a reload tries again. */
   async #clear(): Promise<void> {
     this.#guard(true);
-    try {
-      await this.#certificates!.clear();
-      this.#guard(false);
-    } catch (error) {
-      if (!(error instanceof StorageFailure)) throw error;
-      const { log } = this.broker().context;
-      log.warn("cannot remove outdated Sparkplug certificates", { error: error.message });
-    }
+    const failure = await failureOfWrite(this.#certificates!.clear());
+    if (failure === undefined) return this.#guard(false);
+    const { log } = this.broker().context;
+    log.warn("cannot remove outdated Sparkplug certificates", { error: failure.message });
   }
 
   #guard(isOn: boolean): void {
