@@ -107,7 +107,7 @@ async function traffic(port: number, where: Where, half: number): Promise<void> 
   await subscribe(old, `${MARK}/old`);
 
   // Channels: a consumer with a position, one with slices, values, jobs through all their outcomes.
-  using reader = await connect("reader", DURABLE);
+  using reader = await connect("reader", { ...DURABLE, cleanStart: true });
   await subscribe(reader, "ev/#");
   using slices = await connect("slices", DURABLE);
   await subscribe(slices, "ev/b/#", 1, {
@@ -242,7 +242,6 @@ export async function aDay(): Promise<Day> {
       clientId: READER,
       ...DURABLE,
     });
-    await subscribe(back, "ev/#");
     await take(back, 1);
     await until("the reader's position", async () => {
       const { channels } = JSON.parse((await ask(where, "/v1/operations/consumers")).body);

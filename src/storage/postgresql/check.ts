@@ -26,7 +26,7 @@ import {
 } from "../damage/check/rollups.ts";
 import { checkReference, referenceIn, referencesSql } from "../damage/check/shared_payloads.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
-import { BRIDGE_NOTES } from "../notes/rows.ts";
+import { BRIDGE_NOTES, holdsNotes } from "../notes/rows.ts";
 import { parseHeaders, parseProperties } from "../database/columns/message_text.ts";
 import { parseWill, storedLogin } from "../database/columns/session_text.ts";
 import { ERASED_TOPIC } from "../logs/erased.ts";
@@ -186,7 +186,7 @@ async function check(runner: Runner, report: CheckReport): Promise<CheckedCounts
   let tampered = false;
   for (const row of channels) {
     const checked = await checkChannel(runner, row, report);
-    entries += checked.entries;
+    if (!holdsNotes(row[0] as string)) entries += checked.entries;
     if (row[0] === BROADCAST_LOG) tampered = !checked.bytesAgree;
   }
   const sought = [

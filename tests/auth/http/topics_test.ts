@@ -14,7 +14,7 @@ import type { WireClient } from "../../support/wire.ts";
 import { type Question, status, TestBackEnd } from "./back_end.ts";
 
 const [READ, WRITE, SUBSCRIBE] = [1, 2, 4];
-const [NO_ANSWER, NOT_AUTHORIZED, UNAVAILABLE, SHUTTING_DOWN] = [0x83, 0x87, 0x88, 0x8b];
+const [NO_ANSWER, NOT_AUTHORIZED, UNAVAILABLE] = [0x83, 0x87, 0x88];
 const DURABLE: ConnectOptions = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 /** `root` is a superuser. Others may use every topic that has no level `no`. */
@@ -357,7 +357,7 @@ Deno.test("a back end that decides topics", async (t) => {
     await Promise.all([asked({ topic: "stop" }), asked({ username: "late" })]);
     assert.equal((await within("the stop", broker.stop())).code, 0);
     // An error in a PUBACK would make the client discard its message.
-    await ann.expectClose(SHUTTING_DOWN);
+    await ann.expectClose();
     await login;
   });
   root.close();

@@ -21,6 +21,7 @@ import { type CheckedLog, movedMessageOf, OffsetCheck } from "./entries.ts";
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkedRows, eachRow } from "./each_row.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
+import { holdsNotes } from "../../notes/rows.ts";
 import { checkNoteRows, NoteCheck } from "./notes.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { SegmentCheck } from "./segment_rows.ts";
@@ -148,12 +149,13 @@ class DatabaseCheck {
     const findings = new CheckFindings(this.report, `channel ${name}`);
     const offsets = new OffsetCheck(channel, findings);
     const segments = new SegmentCheck(this.database, channel);
+    const isCounted = !holdsNotes(name);
     let bytes = 0;
     const stopped = eachRow<EntryRow>(this.database, entriesSql(kind), [name], (row) => {
       const [at, topic, messageId, headers, props, qos, length, time] = row;
       const offset = Number(at);
       offsets.see(offset);
-      if (++this.#entries % ENTRIES_PER_REPORT === 0) {
+      if (isCounted && ++this.#entries % ENTRIES_PER_REPORT === 0) {
         this.report.progress(`channel ${name}, ${this.#entries} entries so far`);
       }
       try {

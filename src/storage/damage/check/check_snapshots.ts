@@ -22,6 +22,7 @@ import {
 import { unfinishedSnapshots } from "../../opening/unfinished.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { NoteCheck } from "./notes.ts";
+import { holdsNotes } from "../../notes/rows.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { checkReference } from "./shared_payloads.ts";
 
@@ -139,7 +140,7 @@ class SnapshotCheck {
     checkFileName(file, channels);
     for (const channel of channels) {
       this.#channels += countChannels([channel.name]);
-      this.#entries += channel.records.length + channel.jobs.length;
+      if (!holdsNotes(channel.name)) this.#entries += channel.records.length + channel.jobs.length;
       const findings = new CheckFindings(
         this.report,
         `${this.#path(file)}: channel ${channel.name}`,

@@ -32,7 +32,7 @@ export interface CheckedCounts {
   readonly channels: number;
   /**
    * The total number of messages in all channels, plus the rows of all SQL tables that store
-   * published messages.
+   * published messages. The broker's own notes do not count.
    */
   readonly entries: number;
   readonly sessions: number;
