@@ -295,6 +295,11 @@ export function overBoth(name: string, config: HouseOptions, test: Rule, provide
   }
 }
 
+/** Returns `overBoth` for the tests of a file that have the same configuration and providers. */
+export function testsWith(config: HouseOptions, providers = BOTH) {
+  return (name: string, test: Rule): void => overBoth(name, config, test, providers);
+}
+
 /**
  * Declares rules that share one broker, over each provider. They run one after another, so each takes
  * client ids and topics of its own.

@@ -12,8 +12,10 @@ import {
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { overBoth, text } from "../../support/house.ts";
+import { overBoth, testsWith, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
+
+const test = testsWith({});
 
 overBoth(
   "after a kill unacknowledged messages go again under their identifiers, stored or not",
@@ -100,43 +102,36 @@ overBoth(
   },
 );
 
-overBoth(
-  "D8.15 a broadcast for which the log has no room at all is lost to its sessions, and answered 0x00",
-  {},
-  async (
-    house,
-  ) => {
-    const client = await durableOn(house, "a", "t/#");
-    await storedFirst(house, "t/#");
-    using live = await readerOn(house, "l", "t/#");
-    using writer = await house.client({ clientId: "w" });
-    house.faults.refuse("submit", "full", 1);
-    await published(writer, "t/x", "lost to the durable ones");
-    await taken(live, "t/x", "lost to the durable ones");
-    await nothingMore(client);
-    assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 2);
-    const warning =
-      "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
-    assert.equal(house.lines(warning).length, 1);
-    // A retained one is refused for its own room only.
-    house.faults.refuse("submit", "full", 1);
-    await published(writer, "t/r", "retained", { retain: true });
-    using later = await readerOn(house, "x", "t/r");
-    await taken(later, "t/r", "retained");
-    await nothingMore(client);
-    house.faults.refuse("submit", "full", 2);
-    await writer.publish({ topic: "t/r", payload: "no", qos: 1, retain: true, packetId: 70 });
-    await writer.expectPuback(70, 0x97);
-    house.faults.refuse("submit", "failed", 1);
-    await writer.publish({ topic: "t/x", payload: "no", qos: 1, packetId: 71 });
-    await writer.expectPuback(71, 0x83);
-    client.close();
-  },
-);
+test("D8.15 a broadcast for which the log has no room at all is lost to its sessions, and answered 0x00", async (house) => {
+  const client = await durableOn(house, "a", "t/#");
+  await storedFirst(house, "t/#");
+  using live = await readerOn(house, "l", "t/#");
+  using writer = await house.client({ clientId: "w" });
+  house.faults.refuse("submit", "full", 1);
+  await published(writer, "t/x", "lost to the durable ones");
+  await taken(live, "t/x", "lost to the durable ones");
+  await nothingMore(client);
+  assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 2);
+  const warning =
+    "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
+  assert.equal(house.lines(warning).length, 1);
+  // A retained one is refused for its own room only.
+  house.faults.refuse("submit", "full", 1);
+  await published(writer, "t/r", "retained", { retain: true });
+  using later = await readerOn(house, "x", "t/r");
+  await taken(later, "t/r", "retained");
+  await nothingMore(client);
+  house.faults.refuse("submit", "full", 2);
+  await writer.publish({ topic: "t/r", payload: "no", qos: 1, retain: true, packetId: 70 });
+  await writer.expectPuback(70, 0x97);
+  house.faults.refuse("submit", "failed", 1);
+  await writer.publish({ topic: "t/x", payload: "no", qos: 1, packetId: 71 });
+  await writer.expectPuback(71, 0x83);
+  client.close();
+});
 
-overBoth(
+test(
   "a message is not kept for a session or a group that ended while it was being stored",
-  {},
   async (house, provider) => {
     for (const filter of ["t", "$share/g/t"]) {
       const client = await durableOn(house, "reader", filter);
@@ -156,36 +151,32 @@ overBoth(
   },
 );
 
-overBoth(
-  "D6.7 a takeover with a smaller Receive Maximum holds for what was being stored for the old connection",
-  {},
-  async (house) => {
-    const { client } = await durable(house, "reader", { properties: { receiveMaximum: 10 } });
-    await subscribed(client, "t", 2);
-    using writer = await house.client({ clientId: "writer" });
-    const identifiers = house.faults.hold("sessions.change");
-    const record = house.faults.hold("sessions.save");
-    const next = await connecting(house, {
-      clientId: "reader",
-      cleanStart: false,
-      properties: { sessionExpiry: 3_600, receiveMaximum: 1 },
-    });
-    await until("the record to be on its way", () => record.waiting === 1);
-    for (const payload of ["one", "two"]) await publishedTwice(writer, "t", payload);
-    await until("the identifiers to be on their way", () => identifiers.waiting === 1);
-    record.open();
-    await next.expectConnack();
-    await client.expectClose(0x8e);
-    identifiers.open();
-    const one = await next.expectPublish("t", "one");
-    await nothingMore(next);
-    await next.pubrec(one.packetId);
-    await next.expectPubrel(one.packetId);
-    await nothingMore(next);
-    await next.pubcomp(one.packetId);
-    await taken(next, "t", "two");
-    await nothingMore(next);
-    assert.equal(house.logLength(), 0);
-    next.close();
-  },
-);
+test("D6.7 a takeover with a smaller Receive Maximum holds for what was being stored for the old connection", async (house) => {
+  const { client } = await durable(house, "reader", { properties: { receiveMaximum: 10 } });
+  await subscribed(client, "t", 2);
+  using writer = await house.client({ clientId: "writer" });
+  const identifiers = house.faults.hold("sessions.change");
+  const record = house.faults.hold("sessions.save");
+  const next = await connecting(house, {
+    clientId: "reader",
+    cleanStart: false,
+    properties: { sessionExpiry: 3_600, receiveMaximum: 1 },
+  });
+  await until("the record to be on its way", () => record.waiting === 1);
+  for (const payload of ["one", "two"]) await publishedTwice(writer, "t", payload);
+  await until("the identifiers to be on their way", () => identifiers.waiting === 1);
+  record.open();
+  await next.expectConnack();
+  await client.expectClose(0x8e);
+  identifiers.open();
+  const one = await next.expectPublish("t", "one");
+  await nothingMore(next);
+  await next.pubrec(one.packetId);
+  await next.expectPubrel(one.packetId);
+  await nothingMore(next);
+  await next.pubcomp(one.packetId);
+  await taken(next, "t", "two");
+  await nothingMore(next);
+  assert.equal(house.logLength(), 0);
+  next.close();
+});

@@ -12,7 +12,7 @@ import {
   takenAll,
 } from "../../support/clients.ts";
 import { rounds } from "../../support/campaign.ts";
-import { House, overBoth, property, text } from "../../support/house.ts";
+import { House, overBoth, property, testsWith, text } from "../../support/house.ts";
 import type { ServerPacket } from "../../support/mqtt_bytes.ts";
 import { Receiver } from "../../support/receiver.ts";
 import { until } from "../../support/wait.ts";
@@ -31,6 +31,7 @@ values:
   filter: values/#
 `;
 const CONFIG = { channels: CHANNELS, snapshots: true };
+const test = testsWith(CONFIG);
 
 const notPubrel = ({ type }: ServerPacket) => type !== "pubrel";
 const nothing = () => false;
@@ -69,9 +70,8 @@ async function afterRestart(
   await check(house, before);
 }
 
-overBoth(
+test(
   "D11.22 a record whose PUBREL was sent is not published again after a restart",
-  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1", "2", "3");
@@ -90,9 +90,8 @@ overBoth(
   },
 );
 
-overBoth(
+test(
   "D11.22 an unanswered QoS 2 record comes again as it was, with DUP and its identifier",
-  CONFIG,
   async (house, provider) => {
     const { client } = await durable(house, "reader");
     await client.subscribe({
@@ -112,9 +111,8 @@ overBoth(
   },
 );
 
-overBoth(
+test(
   "D11.22 channels and ordinary topics do not take each other's identifiers after a restart",
-  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "events/#", "audit/#", "plain/#");
     await write(house, "events/x", "1", "2");
@@ -134,46 +132,38 @@ overBoth(
   },
 );
 
-overBoth(
-  "D11.22 a window of QoS 1 and QoS 2 records comes again in order",
-  CONFIG,
-  async (house, provider) => {
-    using client = await reader(house, "events/#");
-    using writer = await house.client();
-    for (const n of [1, 2, 3, 4, 5]) {
-      await (n % 2 ? published : publishedTwice)(
-        writer,
-        "events/x",
-        `${n}`,
-      );
-    }
-    for (const n of [1, 2, 3, 4, 5]) await client.expectPublish("events/x", `${n}`);
-    await afterRestart(house, provider, new Receiver(), async (next) => {
-      using again = await reader(next);
-      assert.deepEqual((await takenAll(again, 5)).map(text), ["1", "2", "3", "4", "5"]);
-      await nothingMore(again);
-    });
-  },
-);
+test("D11.22 a window of QoS 1 and QoS 2 records comes again in order", async (house, provider) => {
+  using client = await reader(house, "events/#");
+  using writer = await house.client();
+  for (const n of [1, 2, 3, 4, 5]) {
+    await (n % 2 ? published : publishedTwice)(
+      writer,
+      "events/x",
+      `${n}`,
+    );
+  }
+  for (const n of [1, 2, 3, 4, 5]) await client.expectPublish("events/x", `${n}`);
+  await afterRestart(house, provider, new Receiver(), async (next) => {
+    using again = await reader(next);
+    assert.deepEqual((await takenAll(again, 5)).map(text), ["1", "2", "3", "4", "5"]);
+    await nothingMore(again);
+  });
+});
 
-overBoth(
-  "nothing overtakes a QoS 2 delivery that waits for its row",
-  CONFIG,
-  async (house) => {
-    using client = await reader(house, "events/#", "values/#");
-    using writer = await house.client();
-    for (const topic of ["events/x", "values/x"]) {
-      const gate = house.faults.hold("sessions.change");
-      await publishedTwice(writer, topic, "1");
-      await published(writer, topic, "2");
-      await published(writer, topic, "3", { qos: 0 });
-      await pinged(writer);
-      await pinged(client);
-      gate.open();
-      assert.deepEqual((await takenAll(client, 3)).map(text), ["1", "2", "3"]);
-    }
-  },
-);
+test("nothing overtakes a QoS 2 delivery that waits for its row", async (house) => {
+  using client = await reader(house, "events/#", "values/#");
+  using writer = await house.client();
+  for (const topic of ["events/x", "values/x"]) {
+    const gate = house.faults.hold("sessions.change");
+    await publishedTwice(writer, topic, "1");
+    await published(writer, topic, "2");
+    await published(writer, topic, "3", { qos: 0 });
+    await pinged(writer);
+    await pinged(client);
+    gate.open();
+    assert.deepEqual((await takenAll(client, 3)).map(text), ["1", "2", "3"]);
+  }
+});
 
 overBoth(
   "a completed QoS 2 record keeps its row until the position is stored",
@@ -198,7 +188,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("a reader at QoS 1 stores no in-flight rows", CONFIG, async (house) => {
+test("a reader at QoS 1 stores no in-flight rows", async (house) => {
   const client = await durableOn(house, "reader", "events/#");
   await subscribed(client, "values/#", 1);
   await write(house, "events/x", "1", "2");
@@ -211,9 +201,8 @@ overBoth("a reader at QoS 1 stores no in-flight rows", CONFIG, async (house) => 
   client.close();
 });
 
-overBoth(
+test(
   "D13.20 the QoS 2 exchanges of a latest channel go on after a restart",
-  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "values/#");
     const before = new Receiver();
@@ -239,27 +228,22 @@ overBoth(
   },
 );
 
-overBoth(
-  "a retained message at QoS 2 arrives once over a restart",
-  CONFIG,
-  async (house, provider) => {
-    using writer = await house.client();
-    await publishedTwice(writer, "plain/x", "1", { retain: true });
-    using client = await reader(house, "plain/#");
-    const before = new Receiver();
-    await before.read(client, 1, nothing);
-    await afterRestart(house, provider, before, async (next, receiver) => {
-      await write(next, "plain/x", "2");
-      using again = await reader(next);
-      await receiver.readUntil(again, "plain/x 2");
-      assert.deepEqual(receiver.of("plain/x"), ["1", "2"]);
-    });
-  },
-);
+test("a retained message at QoS 2 arrives once over a restart", async (house, provider) => {
+  using writer = await house.client();
+  await publishedTwice(writer, "plain/x", "1", { retain: true });
+  using client = await reader(house, "plain/#");
+  const before = new Receiver();
+  await before.read(client, 1, nothing);
+  await afterRestart(house, provider, before, async (next, receiver) => {
+    await write(next, "plain/x", "2");
+    using again = await reader(next);
+    await receiver.readUntil(again, "plain/x 2");
+    assert.deepEqual(receiver.of("plain/x"), ["1", "2"]);
+  });
+});
 
-overBoth(
+test(
   "D11.24 after a seek, PUBREL ends the older QoS 2 exchanges and the replay is whole",
-  CONFIG,
   async (house, provider) => {
     const { client } = await durable(house, "reader", { properties: { receiveMaximum: 2 } });
     await subscribed(client, "events/#", 2);
@@ -276,55 +260,43 @@ overBoth(
   },
 );
 
-overBoth(
-  "D11.24 a takeover after a seek frees the identifiers of the older exchanges",
-  CONFIG,
-  async (house) => {
-    using client = await reader(house, "events/#");
-    await write(house, "events/x", "1", "2");
-    const receiver = new Receiver();
-    await receiver.read(client, 2, nothing);
-    await seek(client, "-1");
-    using again = await reader(house);
-    await receiver.readUntil(again);
-    await nothingMore(again);
-  },
-);
+test("D11.24 a takeover after a seek frees the identifiers of the older exchanges", async (house) => {
+  using client = await reader(house, "events/#");
+  await write(house, "events/x", "1", "2");
+  const receiver = new Receiver();
+  await receiver.read(client, 2, nothing);
+  await seek(client, "-1");
+  using again = await reader(house);
+  await receiver.readUntil(again);
+  await nothingMore(again);
+});
 
-overBoth(
-  "D11.24 PUBREL ends an exchange whose channel is gone after a restart",
-  CONFIG,
-  async (house) => {
-    using client = await reader(house, "events/#");
-    await write(house, "events/x", "1");
-    const receiver = new Receiver();
-    await receiver.read(client, 1, nothing);
-    house.change({ channels: CHANNELS.replace("events:", "renamed:") });
-    await house.restart();
-    await write(house, "events/x", "2");
-    using again = await reader(house);
-    await receiver.readUntil(again, "events/x 2");
-    assert.deepEqual(receiver.of("events/x"), ["1", "2"]);
-  },
-);
+test("D11.24 PUBREL ends an exchange whose channel is gone after a restart", async (house) => {
+  using client = await reader(house, "events/#");
+  await write(house, "events/x", "1");
+  const receiver = new Receiver();
+  await receiver.read(client, 1, nothing);
+  house.change({ channels: CHANNELS.replace("events:", "renamed:") });
+  await house.restart();
+  await write(house, "events/x", "2");
+  using again = await reader(house);
+  await receiver.readUntil(again, "events/x 2");
+  assert.deepEqual(receiver.of("events/x"), ["1", "2"]);
+});
 
-overBoth(
-  "a reader whose unanswered QoS 2 record was removed is released from it, and goes on",
-  CONFIG,
-  async (house) => {
-    using client = await reader(house, "events/#");
-    await write(house, "events/x", "1", "2");
-    const receiver = new Receiver();
-    await receiver.read(client, 2, nothing);
-    await [...house.providers.values()][0].append("events").removeMany([1]);
-    await house.restart();
-    await write(house, "events/x", "3");
-    using again = await reader(house);
-    await receiver.readUntil(again, "events/x 3");
-    await nothingMore(again);
-    assert.deepEqual(receiver.of("events/x"), ["1", "2", "3"]);
-  },
-);
+test("a reader whose unanswered QoS 2 record was removed is released from it, and goes on", async (house) => {
+  using client = await reader(house, "events/#");
+  await write(house, "events/x", "1", "2");
+  const receiver = new Receiver();
+  await receiver.read(client, 2, nothing);
+  await [...house.providers.values()][0].append("events").removeMany([1]);
+  await house.restart();
+  await write(house, "events/x", "3");
+  using again = await reader(house);
+  await receiver.readUntil(again, "events/x 3");
+  await nothingMore(again);
+  assert.deepEqual(receiver.of("events/x"), ["1", "2", "3"]);
+});
 
 const TOPICS = ["events/x", "audit/x", "plain/x"];
 

@@ -14,7 +14,7 @@ import {
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { House, overBoth, property } from "../../support/house.ts";
+import { House, overBoth, property, testsWith } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 const SESSION_WRITES = ["sessions.begin", "sessions.save", "sessions.change", "sessions.end"];
@@ -213,78 +213,67 @@ overBoth("D8.20 a hold expires once its client stops retrying", ONE_MINUTE, asyn
 });
 
 const CHANNELS = { channels: "state: {type: latest}\nevents: {type: append}\njobs: {type: queue}" };
+const test = testsWith(CHANNELS);
 
 for (const channel of ["state", "events"]) {
   const topic = `${channel}/x`;
 
-  overBoth(
-    `D8.21 a full disk passes QoS 0 on to readers of ${channel}`,
-    CHANNELS,
-    async (house) => {
-      using reader = (await durable(house, "r")).client;
-      await subscribed(reader, topic, 2);
-      using writer = await house.client({ clientId: "w" });
-      await subscribed(writer, topic, 0, { noLocal: true });
-      await published(writer, topic, "before");
-      await taken(reader, topic, "before");
-      // A group makes the publish take another path, and gets only what is stored.
-      for (const grouped of [false, true]) {
-        using member = await house.client({ clientId: "m" });
-        if (grouped) await subscribed(member, `$share/g/${topic}`, 0, { retainHandling: 2 });
-        house.faults.refuse("submit", "disk", 1);
-        await published(writer, topic, "live", { qos: 0, retain: grouped });
-        const live = await taken(reader, topic, "live");
-        assert.deepEqual([live.qos, live.retain, property(live, "saguin-offset")], [0, false, []]);
-        await nothingMore(member);
-      }
-      for (const [kind, qos] of [["full", 0], ["failed", 0], ["disk", 1]] as const) {
-        house.faults.refuse("submit", kind, 1);
-        await writer.publish({ topic, payload: "no", qos, ...qos === 1 && { packetId: 1 } });
-        if (qos === 1) await writer.expectPuback(1, 0x97);
-        await nothingMore(writer);
-      }
-      await published(writer, topic, "after");
-      assert.deepEqual(property(await taken(reader, topic, "after"), "saguin-offset"), ["2"]);
-      await nothingMore(reader);
-    },
-  );
-
-  overBoth(
-    `D8.21 a burst of unstored publishes on ${channel} arrives whole`,
-    CHANNELS,
-    async (house) => {
-      using reader = await readerOn(house, "r", topic, 0);
-      await nothingMore(reader);
-      using writer = await house.client({ clientId: "w" });
-      const payloads = Array.from({ length: 100 }, (_, i) => `${i} `.padEnd(5_000, "x"));
-      // One failed commit refuses all of its publishes in the same turn of the event loop.
-      const entries: PublishEntry[] = [];
-      house.providers.get("store")!.submit = (entry) => void entries.push(entry);
-      for (const payload of payloads) await published(writer, topic, payload, { qos: 0 });
-      await until("the publishes", () => entries.length === payloads.length);
-      for (const entry of entries) entry.settled(new DiskFull("the disk is full"));
-      for (const payload of payloads) await taken(reader, topic, payload);
-    },
-  );
-
-  overBoth(
-    `D8.21 an unstored publish neither overtakes nor replaces what ${channel} has stored`,
-    CHANNELS,
-    async (house) => {
-      using reader = (await durable(house, "r", { properties: { receiveMaximum: 1 } })).client;
-      await subscribed(reader, topic);
-      using writer = await house.client({ clientId: "w" });
-      for (const payload of ["1", "2"]) await published(writer, topic, payload);
-      const first = await reader.expectPublish(topic, "1");
+  test(`D8.21 a full disk passes QoS 0 on to readers of ${channel}`, async (house) => {
+    using reader = (await durable(house, "r")).client;
+    await subscribed(reader, topic, 2);
+    using writer = await house.client({ clientId: "w" });
+    await subscribed(writer, topic, 0, { noLocal: true });
+    await published(writer, topic, "before");
+    await taken(reader, topic, "before");
+    // A group makes the publish take another path, and gets only what is stored.
+    for (const grouped of [false, true]) {
+      using member = await house.client({ clientId: "m" });
+      if (grouped) await subscribed(member, `$share/g/${topic}`, 0, { retainHandling: 2 });
       house.faults.refuse("submit", "disk", 1);
-      await published(writer, topic, "live", { qos: 0 });
-      await nothingMore(reader);
-      assert.equal(house.counters.deliveriesDropped, 1);
-      await reader.puback(first.packetId);
-      await taken(reader, topic, "2");
-      await nothingMore(reader);
-    },
-  );
+      await published(writer, topic, "live", { qos: 0, retain: grouped });
+      const live = await taken(reader, topic, "live");
+      assert.deepEqual([live.qos, live.retain, property(live, "saguin-offset")], [0, false, []]);
+      await nothingMore(member);
+    }
+    for (const [kind, qos] of [["full", 0], ["failed", 0], ["disk", 1]] as const) {
+      house.faults.refuse("submit", kind, 1);
+      await writer.publish({ topic, payload: "no", qos, ...qos === 1 && { packetId: 1 } });
+      if (qos === 1) await writer.expectPuback(1, 0x97);
+      await nothingMore(writer);
+    }
+    await published(writer, topic, "after");
+    assert.deepEqual(property(await taken(reader, topic, "after"), "saguin-offset"), ["2"]);
+    await nothingMore(reader);
+  });
+
+  test(`D8.21 a burst of unstored publishes on ${channel} arrives whole`, async (house) => {
+    using reader = await readerOn(house, "r", topic, 0);
+    await nothingMore(reader);
+    using writer = await house.client({ clientId: "w" });
+    const payloads = Array.from({ length: 100 }, (_, i) => `${i} `.padEnd(5_000, "x"));
+    // One failed commit refuses all of its publishes in the same turn of the event loop.
+    const entries: PublishEntry[] = [];
+    house.providers.get("store")!.submit = (entry) => void entries.push(entry);
+    for (const payload of payloads) await published(writer, topic, payload, { qos: 0 });
+    await until("the publishes", () => entries.length === payloads.length);
+    for (const entry of entries) entry.settled(new DiskFull("the disk is full"));
+    for (const payload of payloads) await taken(reader, topic, payload);
+  });
+
+  test(`D8.21 an unstored publish neither overtakes nor replaces what ${channel} has stored`, async (house) => {
+    using reader = (await durable(house, "r", { properties: { receiveMaximum: 1 } })).client;
+    await subscribed(reader, topic);
+    using writer = await house.client({ clientId: "w" });
+    for (const payload of ["1", "2"]) await published(writer, topic, payload);
+    const first = await reader.expectPublish(topic, "1");
+    house.faults.refuse("submit", "disk", 1);
+    await published(writer, topic, "live", { qos: 0 });
+    await nothingMore(reader);
+    assert.equal(house.counters.deliveriesDropped, 1);
+    await reader.puback(first.packetId);
+    await taken(reader, topic, "2");
+    await nothingMore(reader);
+  });
 }
 
 Deno.test("D8.20 a retried PUBREL writes its row to another provider once", async () => {
@@ -329,7 +318,7 @@ function loadStateAcl(house: House, ...denials: string[]): void {
 
 const DENY_SECRET = "{topic: +/secret, deny: [read]}";
 
-overBoth("D13.12 a reload sends no stored value after an unstored one", CHANNELS, async (house) => {
+test("D13.12 a reload sends no stored value after an unstored one", async (house) => {
   loadStateAcl(house);
   using reader = await house.client({ clientId: "r" });
   using writer = await house.client({ clientId: "w" });

@@ -15,11 +15,12 @@ import {
   takenAll,
 } from "../../support/clients.ts";
 import { gets, lagOf, member, sought } from "../../support/groups.ts";
-import { type House, overBoth, text } from "../../support/house.ts";
+import { type House, overBoth, testsWith, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import { seeded } from "../../support/random.ts";
 
 const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
+const test = testsWith(CONFIG);
 const GROUP = "$share/g/log/x";
 const DURABLE = { qos: 2, expiry: 600 };
 const CLEAN = { qos: 2 };
@@ -46,54 +47,46 @@ async function afterRestart(house: House, provider: string, check: (next: House)
 const dropped = ({ counters }: House) => counters.sharesDropped.get("member_ended");
 
 for (const filter of [GROUP, "$share/g:ordered/log/x", "$share/g/+/x"]) {
-  overBoth(
-    `D9.28 a record stays with a member that is away, and the group goes on (${filter})`,
-    CONFIG,
-    async (house) => {
-      using first = await member(house, "a", filter, DURABLE);
-      await write(house, "1");
-      const sent = await first.expectPublish("log/x", "1");
-      assert.equal(sent.qos, 2);
-      first.close();
-      await house.away("a");
-      using other = await member(house, "b", filter, CLEAN);
-      await write(house, "2");
-      await gets(other, "2");
-      assert.equal(lagOf(house, filter)!.position, 3);
-      using again = (await durable(house, "a")).client;
-      assert.deepEqual(await taken(again), { ...sent, dup: true });
-      await nothingMore(again);
-    },
-  );
+  test(`D9.28 a record stays with a member that is away, and the group goes on (${filter})`, async (house) => {
+    using first = await member(house, "a", filter, DURABLE);
+    await write(house, "1");
+    const sent = await first.expectPublish("log/x", "1");
+    assert.equal(sent.qos, 2);
+    first.close();
+    await house.away("a");
+    using other = await member(house, "b", filter, CLEAN);
+    await write(house, "2");
+    await gets(other, "2");
+    assert.equal(lagOf(house, filter)!.position, 3);
+    using again = (await durable(house, "a")).client;
+    assert.deepEqual(await taken(again), { ...sent, dup: true });
+    await nothingMore(again);
+  });
 }
 
-overBoth(
-  "D9.28 each open exchange goes on where it was after a restart",
-  CONFIG,
-  async (house, provider) => {
-    // A record that a QoS 1 member holds keeps the position below the others.
-    using deaf = await member(house, "deaf", GROUP, { window: 1 });
-    await write(house, "open");
-    await deaf.expectPublish("log/x", "open");
-    using client = await member(house, "a", GROUP, DURABLE);
-    await write(house, "finished");
-    await taken(client, "log/x", "finished");
-    await write(house, "released", "sent");
-    const released = await client.expectPublish("log/x", "released");
-    const sent = await client.expectPublish("log/x", "sent");
-    await client.pubrec(released.packetId);
-    await client.expectPubrel(released.packetId);
-    await afterRestart(house, provider, async (next) => {
-      using other = await member(next, "b", GROUP, CLEAN);
-      await gets(other, "open");
-      using again = (await durable(next, "a")).client;
-      await again.expectPubrel(released.packetId);
-      assert.deepEqual(await again.expectPublish(), { ...sent, dup: true });
-      await again.pubcomp(released.packetId);
-      await nothingMore(again);
-    });
-  },
-);
+test("D9.28 each open exchange goes on where it was after a restart", async (house, provider) => {
+  // A record that a QoS 1 member holds keeps the position below the others.
+  using deaf = await member(house, "deaf", GROUP, { window: 1 });
+  await write(house, "open");
+  await deaf.expectPublish("log/x", "open");
+  using client = await member(house, "a", GROUP, DURABLE);
+  await write(house, "finished");
+  await taken(client, "log/x", "finished");
+  await write(house, "released", "sent");
+  const released = await client.expectPublish("log/x", "released");
+  const sent = await client.expectPublish("log/x", "sent");
+  await client.pubrec(released.packetId);
+  await client.expectPubrel(released.packetId);
+  await afterRestart(house, provider, async (next) => {
+    using other = await member(next, "b", GROUP, CLEAN);
+    await gets(other, "open");
+    using again = (await durable(next, "a")).client;
+    await again.expectPubrel(released.packetId);
+    assert.deepEqual(await again.expectPublish(), { ...sent, dup: true });
+    await again.pubcomp(released.packetId);
+    await nothingMore(again);
+  });
+});
 
 overBoth("D9.28 a row is removed only after the position is stored", CONFIG, async (house) => {
   using client = await member(house, "a", GROUP, DURABLE);
@@ -108,9 +101,8 @@ overBoth("D9.28 a row is removed only after the position is stored", CONFIG, asy
 }, ["sqlite"]);
 
 for (const [kind, options, firstWrite] of SESSIONS) {
-  overBoth(
+  test(
     `D9.28 what a ${kind} member was sent goes to no other after a restart`,
-    CONFIG,
     async (house, provider) => {
       using client = await member(house, "a", GROUP, options);
       await write(house, "1");
@@ -125,7 +117,7 @@ for (const [kind, options, firstWrite] of SESSIONS) {
     },
   );
 
-  overBoth(`D9.28 a ${kind} member gets records of mixed QoS in order`, CONFIG, async (house) => {
+  test(`D9.28 a ${kind} member gets records of mixed QoS in order`, async (house) => {
     using writer = await house.client({ clientId: "writer" });
     const levels = [2, 1, 2, 2, 0, 1, 2];
     for (const [i, qos] of levels.entries()) {
@@ -141,65 +133,53 @@ for (const [kind, options, firstWrite] of SESSIONS) {
     );
   });
 
-  overBoth(
-    `D9.28 nothing goes to a ${kind} member before the handover is stored`,
-    CONFIG,
-    async (house) => {
-      using client = await member(house, "a", GROUP, options);
-      house.faults.refuse(firstWrite);
-      await write(house, "1");
-      await until(
-        "the refusal",
-        () => house.log.lines.some(({ msg }) => /^cannot store/.test(msg)),
-      );
-      await pinged(client);
-      house.faults.clear();
-      await house.time.pass(1_000);
-      await gets(client, "1");
-    },
-  );
+  test(`D9.28 nothing goes to a ${kind} member before the handover is stored`, async (house) => {
+    using client = await member(house, "a", GROUP, options);
+    house.faults.refuse(firstWrite);
+    await write(house, "1");
+    await until(
+      "the refusal",
+      () => house.log.lines.some(({ msg }) => /^cannot store/.test(msg)),
+    );
+    await pinged(client);
+    house.faults.clear();
+    await house.time.pass(1_000);
+    await gets(client, "1");
+  });
 
-  overBoth(
-    `D9.28 a record that never left for a ${kind} member returns to the group`,
-    CONFIG,
-    async (house) => {
-      using _client = await member(house, "a", GROUP, options);
-      house.faults.refuse(firstWrite);
-      await write(house, "1");
-      await until(
-        "the refusal",
-        () => house.log.lines.some(({ msg }) => /^cannot store/.test(msg)),
-      );
-      house.faults.clear();
-      using _replacing = await house.client({ clientId: "a", cleanStart: true });
-      using other = await member(house, "b", GROUP);
-      await gets(other, "1");
-      assert.equal(dropped(house), 0);
-    },
-  );
+  test(`D9.28 a record that never left for a ${kind} member returns to the group`, async (house) => {
+    using _client = await member(house, "a", GROUP, options);
+    house.faults.refuse(firstWrite);
+    await write(house, "1");
+    await until(
+      "the refusal",
+      () => house.log.lines.some(({ msg }) => /^cannot store/.test(msg)),
+    );
+    house.faults.clear();
+    using _replacing = await house.client({ clientId: "a", cleanStart: true });
+    using other = await member(house, "b", GROUP);
+    await gets(other, "1");
+    assert.equal(dropped(house), 0);
+  });
 
-  overBoth(
-    `D9.28 the end of a ${kind} session drops and counts what had no PUBREC`,
-    CONFIG,
-    async (house) => {
-      using client = await member(house, "a", GROUP, options);
-      await write(house, "1", "2");
-      const { packetId } = await client.expectPublish("log/x", "1");
-      if (kind === "durable") await client.expectPublish("log/x", "2");
-      await client.pubrec(packetId);
-      await client.expectPubrel(packetId);
-      if (kind === "durable") await house.restart();
-      else {
-        await client.pubcomp(packetId);
-        await client.expectPublish("log/x", "2");
-      }
-      using anew = await house.client({ clientId: "a", cleanStart: true });
-      await pinged(anew);
-      using other = await member(house, "b", GROUP);
-      await gets(other);
-      assert.equal(dropped(house), 1);
-    },
-  );
+  test(`D9.28 the end of a ${kind} session drops and counts what had no PUBREC`, async (house) => {
+    using client = await member(house, "a", GROUP, options);
+    await write(house, "1", "2");
+    const { packetId } = await client.expectPublish("log/x", "1");
+    if (kind === "durable") await client.expectPublish("log/x", "2");
+    await client.pubrec(packetId);
+    await client.expectPubrel(packetId);
+    if (kind === "durable") await house.restart();
+    else {
+      await client.pubcomp(packetId);
+      await client.expectPublish("log/x", "2");
+    }
+    using anew = await house.client({ clientId: "a", cleanStart: true });
+    await pinged(anew);
+    using other = await member(house, "b", GROUP);
+    await gets(other);
+    assert.equal(dropped(house), 1);
+  });
 }
 
 for (const topic of ["log/x", "values/x", "plain/x"]) {
@@ -242,29 +222,24 @@ overBoth(
   ["memory"],
 );
 
-overBoth(
-  "D9.28 a slice stays with a connected member until its PUBCOMP",
-  CONFIG,
-  async (house) => {
-    const filter = "$share/g:ordered/log/x";
-    using client = await member(house, "a", filter, DURABLE);
-    await write(house, "1");
-    const { packetId } = await client.expectPublish("log/x", "1");
-    await client.unsubscribe({ filters: [filter] });
-    await client.expect("unsuback");
-    using other = await member(house, "b", filter, DURABLE);
-    await write(house, "2");
-    await client.pubrec(packetId);
-    await client.expectPubrel(packetId);
-    await gets(other);
-    await client.pubcomp(packetId);
-    await gets(other, "2");
-  },
-);
+test("D9.28 a slice stays with a connected member until its PUBCOMP", async (house) => {
+  const filter = "$share/g:ordered/log/x";
+  using client = await member(house, "a", filter, DURABLE);
+  await write(house, "1");
+  const { packetId } = await client.expectPublish("log/x", "1");
+  await client.unsubscribe({ filters: [filter] });
+  await client.expect("unsuback");
+  using other = await member(house, "b", filter, DURABLE);
+  await write(house, "2");
+  await client.pubrec(packetId);
+  await client.expectPubrel(packetId);
+  await gets(other);
+  await client.pubcomp(packetId);
+  await gets(other, "2");
+});
 
-overBoth(
+test(
   "D9.28 a restart after a seek hands out what was sent before the seek",
-  CONFIG,
   async (house, provider) => {
     using client = await member(house, "a", GROUP, { ...DURABLE, window: 3 });
     await write(house, "1", "2");

@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { durable, durableOn, left, published, subscribed, taken } from "../../support/clients.ts";
 import { gets, lagOf, member, written } from "../../support/groups.ts";
-import { type House, overBoth, property } from "../../support/house.ts";
+import { type House, overBoth, property, testsWith } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
+const test = testsWith(CONFIG);
 const GROUP = "$share/g/log/x";
 const LARGE = "x".repeat(1_000);
 const HELD =
@@ -26,23 +27,19 @@ const unfit = ({ counters }: House) => counters.sessionDeliveriesDropped.get("no
 const expired = ({ counters }: House) => counters.sharesDropped.get("expired");
 
 for (const [filter, qos] of [[GROUP, 0], [GROUP, 1], ["$share/g:ordered/log/x", 1]] as const) {
-  overBoth(
-    `clean sessions skip and count a record that fits none of them (${filter}, QoS ${qos})`,
-    CONFIG,
-    async (house) => {
-      using small = await smallMember(house, filter, 0, qos);
-      await written(house, "log/x", "1", LARGE, "2");
-      await gets(small, "1", "2");
-      assert.equal(unfit(house), 1);
-      await house.restart();
-      using large = await member(house, "large", filter);
-      await written(house, "log/x", "3");
-      await gets(large, "3");
-    },
-  );
+  test(`clean sessions skip and count a record that fits none of them (${filter}, QoS ${qos})`, async (house) => {
+    using small = await smallMember(house, filter, 0, qos);
+    await written(house, "log/x", "1", LARGE, "2");
+    await gets(small, "1", "2");
+    assert.equal(unfit(house), 1);
+    await house.restart();
+    using large = await member(house, "large", filter);
+    await written(house, "log/x", "3");
+    await gets(large, "3");
+  });
 }
 
-overBoth("a record waits for a clean member that fits and is busy", CONFIG, async (house) => {
+test("a record waits for a clean member that fits and is busy", async (house) => {
   using large = await member(house, "large", GROUP, { window: 1 });
   await written(house, "log/x", "1");
   const { packetId } = await large.expectPublish("log/x", "1");
@@ -53,7 +50,7 @@ overBoth("a record waits for a clean member that fits and is busy", CONFIG, asyn
   assert.equal(unfit(house), 0);
 });
 
-overBoth("a durable member that is away keeps a large record", CONFIG, async (house) => {
+test("a durable member that is away keeps a large record", async (house) => {
   await left(await member(house, "large", GROUP, { expiry: 600 }));
   using _small = await smallMember(house, GROUP, 0);
   await written(house, "log/x", LARGE);
@@ -64,38 +61,30 @@ overBoth("a durable member that is away keeps a large record", CONFIG, async (ho
   assert.equal(unfit(house), 0);
 });
 
-overBoth(
-  "the group goes on when its last durable member unsubscribes",
-  CONFIG,
-  async (house) => {
-    using stored = await smallMember(house, GROUP, 600);
-    await written(house, "log/x", LARGE, "behind");
-    using clean = await house.client({ clientId: "b", properties: { maximumPacketSize: 500 } });
-    await subscribed(clean, GROUP);
-    await until("the group to wait", () => house.lines(HELD).length === 1);
-    await stored.unsubscribe({ filters: [GROUP] });
-    await gets(clean, "behind");
-    assert.equal(unfit(house), 1);
-  },
-);
+test("the group goes on when its last durable member unsubscribes", async (house) => {
+  using stored = await smallMember(house, GROUP, 600);
+  await written(house, "log/x", LARGE, "behind");
+  using clean = await house.client({ clientId: "b", properties: { maximumPacketSize: 500 } });
+  await subscribed(clean, GROUP);
+  await until("the group to wait", () => house.lines(HELD).length === 1);
+  await stored.unsubscribe({ filters: [GROUP] });
+  await gets(clean, "behind");
+  assert.equal(unfit(house), 1);
+});
 
-overBoth(
-  "a group skips an expired record, which others still read",
-  CONFIG,
-  async (house) => {
-    await left(await member(house, "a", GROUP, { expiry: 600 }));
-    await writtenToExpire(house, "stale", 10);
-    await writtenToExpire(house, "fresh", 60);
-    await house.restart(10_000);
-    using back = (await durable(house, "a")).client;
-    assert.equal((await taken(back, "log/x", "fresh")).properties.messageExpiry, 50);
-    assert.equal(expired(house), 1);
-    using reader = await member(house, "reader", "log/x");
-    await gets(reader, "stale", "fresh");
-  },
-);
+test("a group skips an expired record, which others still read", async (house) => {
+  await left(await member(house, "a", GROUP, { expiry: 600 }));
+  await writtenToExpire(house, "stale", 10);
+  await writtenToExpire(house, "fresh", 60);
+  await house.restart(10_000);
+  using back = (await durable(house, "a")).client;
+  assert.equal((await taken(back, "log/x", "fresh")).properties.messageExpiry, 50);
+  assert.equal(expired(house), 1);
+  using reader = await member(house, "reader", "log/x");
+  await gets(reader, "stale", "fresh");
+});
 
-overBoth("a group that waits at a record goes on when it expires", CONFIG, async (house) => {
+test("a group that waits at a record goes on when it expires", async (house) => {
   using small = await smallMember(house, GROUP, 600);
   await writtenToExpire(house, LARGE, 10);
   await written(house, "log/x", "behind");

@@ -14,11 +14,12 @@ import {
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { type House, overBoth, text } from "../../support/house.ts";
+import { type House, testsWith, text } from "../../support/house.ts";
 import { encodeDisconnect } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
 
+const test = testsWith({}, ["sqlite"]);
 const GROUP = "$share/g/t";
 
 async function member(house: House, name: string, receiveMaximum = 10): Promise<WireClient> {
@@ -60,11 +61,11 @@ async function afterKill(house: House, ...names: string[]): Promise<string[]> {
   return payloads;
 }
 
-function withKills(name: string, test: (house: House, writer: WireClient) => Promise<void>): void {
-  overBoth(`D9.28 a kill repeats no completed QoS 2 message ${name}`, {}, async (house) => {
+function withKills(name: string, rule: (house: House, writer: WireClient) => Promise<void>): void {
+  test(`D9.28 a kill repeats no completed QoS 2 message ${name}`, async (house) => {
     using writer = await house.client({ clientId: "w" });
-    await test(house, writer);
-  }, ["sqlite"]);
+    await rule(house, writer);
+  });
 }
 
 withKills("that was assigned together with another member's", async (house, writer) => {
@@ -136,7 +137,7 @@ withKills("that an earlier kill left in flight ahead of the queue", async (house
   assert.deepEqual(await afterKill(killed, "a"), ["first"]);
 });
 
-overBoth("a member goes on if the group's write finds no room at max_bytes", {}, async (house) => {
+test("a member goes on if the group's write finds no room at max_bytes", async (house) => {
   using writer = await house.client({ clientId: "w" });
   using a = await readerOn(house, "a", GROUP, 1);
   using b = await member(house, "b");
@@ -148,7 +149,7 @@ overBoth("a member goes on if the group's write finds no room at max_bytes", {},
   await storeSession(house, "b", b);
   // The cursor has not passed the message that could not be listed.
   assert.equal((await afterKill(house, "b"))[0], "first");
-}, ["sqlite"]);
+});
 
 /** Leaves `first` with `a`, and also listed as requeued, because `b` has completed a later message. */
 async function listedInFlight(house: House): Promise<void> {
@@ -183,20 +184,15 @@ const LEAVING = {
 };
 
 for (const [leaves, leave] of Object.entries(LEAVING)) {
-  overBoth(
-    `06 9.3 a kill repeats no listed message that a member acknowledged before it ${leaves}`,
-    {},
-    async (house) => {
-      await listedInFlight(house);
-      using a = (await durable(house, "a")).client;
-      const { packetId } = await a.expectPublish("t", "first");
-      house.faults.refuse("log.removeMany");
-      await a.puback(packetId);
-      await leave(house, a, "a");
-      assert.deepEqual(await afterKill(house, "b"), []);
-    },
-    ["sqlite"],
-  );
+  test(`06 9.3 a kill repeats no listed message that a member acknowledged before it ${leaves}`, async (house) => {
+    await listedInFlight(house);
+    using a = (await durable(house, "a")).client;
+    const { packetId } = await a.expectPublish("t", "first");
+    house.faults.refuse("log.removeMany");
+    await a.puback(packetId);
+    await leave(house, a, "a");
+    assert.deepEqual(await afterKill(house, "b"), []);
+  });
 
   for (const hasLeftGroup of [false, true]) {
     withKills(`whose member ${hasLeftGroup ? "unsubscribes and " : ""}${leaves}`, async (house) => {
@@ -214,17 +210,12 @@ for (const [leaves, leave] of Object.entries(LEAVING)) {
     });
   }
 
-  overBoth(
-    `MQTT-4.8.2-5 a kill gives no other member the QoS 2 message of one that ${leaves}`,
-    {},
-    async (house) => {
-      using b = await behindAnother(house);
-      await b.expectPublish("t", "second");
-      await leave(house, b, "b");
-      assert.deepEqual(await afterKill(house, "a"), ["first"]);
-    },
-    ["sqlite"],
-  );
+  test(`MQTT-4.8.2-5 a kill gives no other member the QoS 2 message of one that ${leaves}`, async (house) => {
+    using b = await behindAnother(house);
+    await b.expectPublish("t", "second");
+    await leave(house, b, "b");
+    assert.deepEqual(await afterKill(house, "a"), ["first"]);
+  });
 }
 
 for (const leaves of ["ends its session", "starts clean"]) {
@@ -241,14 +232,14 @@ for (const leaves of ["ends its session", "starts clean"]) {
   });
 }
 
-overBoth("a member starts clean although storage refuses its group's write", {}, async (house) => {
+test("a member starts clean although storage refuses its group's write", async (house) => {
   using b = await behindAnother(house);
   await taken(b, "t", "second");
   await nothingMore(b);
   house.faults.refuse("sessions.end", "disk", 1);
   using _replacing = await house.client({ clientId: "b" });
   assert.equal((await afterKill(house, "a"))[0], "first");
-}, ["sqlite"]);
+});
 
 /**
  * Returns the member `b`, to which `second` is on its way at QoS 2. The group's cursor stays before it,
@@ -265,23 +256,18 @@ async function behindAnother(house: House): Promise<WireClient> {
   return b;
 }
 
-overBoth(
-  "a start schedules no write of a group whose queue is not complete yet",
-  {},
-  async (house) => {
-    await listedInFlight(house);
-    await using killed = await house.killed();
-    assert.equal(killed.broker.shares.get(GROUP)!.backlog.position.dirty, false);
-    using a = (await durable(killed, "a")).client;
-    await taken(a, "t", "first");
-    await nothingMore(a);
-    await killed.restart();
-    assert.deepEqual(killed.rows("SELECT * FROM share_returned"), []);
-  },
-  ["sqlite"],
-);
+test("a start schedules no write of a group whose queue is not complete yet", async (house) => {
+  await listedInFlight(house);
+  await using killed = await house.killed();
+  assert.equal(killed.broker.shares.get(GROUP)!.backlog.position.dirty, false);
+  using a = (await durable(killed, "a")).client;
+  await taken(a, "t", "first");
+  await nothingMore(a);
+  await killed.restart();
+  assert.deepEqual(killed.rows("SELECT * FROM share_returned"), []);
+});
 
-overBoth("a group's timed write does not undo the requeue of a message", {}, async (house) => {
+test("a group's timed write does not undo the requeue of a message", async (house) => {
   await listedInFlight(house);
   // The timer fires after storage has requeued the message, and before the group hears of it.
   const sessions = [...house.providers.values()][0].sessions();
@@ -296,4 +282,4 @@ overBoth("a group's timed write does not undo the requeue of a message", {}, asy
   await until("the requeue", () => house.broker.shares.get(GROUP)!.backlog.length === 1);
   await house.restart();
   assert.deepEqual(await afterKill(house, "b"), ["first"]);
-}, ["sqlite"]);
+});

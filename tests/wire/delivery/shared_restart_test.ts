@@ -14,9 +14,11 @@ import {
   taken,
   takenAll,
 } from "../../support/clients.ts";
-import { type House, overBoth, text } from "../../support/house.ts";
+import { type House, overBoth, testsWith, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
+
+const test = testsWith({}, ["sqlite"]);
 
 overBoth("share.expires_after drops what waited longer, counted expired", {
   channels: CHANNELS,
@@ -139,34 +141,27 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth(
-  "after a kill what members without a kept session had is the group's again, QoS 2 excepted",
-  {},
-  async (
-    house,
-  ) => {
-    using writer = await house.client({ clientId: "w" });
-    const stayingMember = await durableOn(house, "k", "$share/g/t", { qos: 2 });
-    stayingMember.close();
-    await house.away("k");
-    using guest = await readerOn(house, "guest", "$share/g/t", 2);
-    await published(writer, "t", "acknowledged");
-    await taken(guest, "t", "acknowledged");
-    await published(writer, "t", "unacknowledged");
-    await guest.expectPublish("t", "unacknowledged");
-    await publishedTwice(writer, "t", "QoS 2");
-    await guest.expectPublish("t", "QoS 2");
-    await nothingMore(guest);
-    await house.time.pass(400);
-    await house.settled();
-    await using killed = await house.killed();
-    const { client } = await durable(killed, "k");
-    await taken(client, "t", "unacknowledged");
-    await nothingMore(client);
-    client.close();
-  },
-  ["sqlite"],
-);
+test("after a kill what members without a kept session had is the group's again, QoS 2 excepted", async (house) => {
+  using writer = await house.client({ clientId: "w" });
+  const stayingMember = await durableOn(house, "k", "$share/g/t", { qos: 2 });
+  stayingMember.close();
+  await house.away("k");
+  using guest = await readerOn(house, "guest", "$share/g/t", 2);
+  await published(writer, "t", "acknowledged");
+  await taken(guest, "t", "acknowledged");
+  await published(writer, "t", "unacknowledged");
+  await guest.expectPublish("t", "unacknowledged");
+  await publishedTwice(writer, "t", "QoS 2");
+  await guest.expectPublish("t", "QoS 2");
+  await nothingMore(guest);
+  await house.time.pass(400);
+  await house.settled();
+  await using killed = await house.killed();
+  const { client } = await durable(killed, "k");
+  await taken(client, "t", "unacknowledged");
+  await nothingMore(client);
+  client.close();
+});
 
 overBoth(
   "a resumed session whose group has no cursor gets one before CONNACK, or is refused",
@@ -193,49 +188,39 @@ overBoth(
   },
 );
 
-overBoth(
-  "a group that no session is in any more is dropped at the start",
-  {},
-  async (house) => {
-    const client = await durableOn(house, "a", "$share/g/t", { expiry: 10 });
-    client.close();
-    await house.away("a");
-    using writer = await house.client({ clientId: "w" });
-    await published(writer, "t", "lost");
-    await using killed = await house.killed(20_000);
-    assert.deepEqual(killed.rows("SELECT * FROM share_groups"), []);
-    assert.equal(killed.broker.shares.size, 0);
-    assert.equal(killed.logLength(), 0);
-  },
-  ["sqlite"],
-);
+test("a group that no session is in any more is dropped at the start", async (house) => {
+  const client = await durableOn(house, "a", "$share/g/t", { expiry: 10 });
+  client.close();
+  await house.away("a");
+  using writer = await house.client({ clientId: "w" });
+  await published(writer, "t", "lost");
+  await using killed = await house.killed(20_000);
+  assert.deepEqual(killed.rows("SELECT * FROM share_groups"), []);
+  assert.equal(killed.broker.shares.size, 0);
+  assert.equal(killed.logLength(), 0);
+});
 
-overBoth(
-  "a group's cursor goes with the record of its last kept member, whatever session replaces that",
-  {},
-  async (house) => {
-    for (const expiry of [0, 3_600]) {
-      const last = await durableOn(house, "last", "$share/g/t");
-      // Resumed for one connection, it holds the group no more than a session that never was kept.
-      const passing = await durableOn(house, "passing", "$share/g/t");
-      passing.close();
-      await house.away("passing");
-      const { client: resumed } = await durable(house, "passing", { expiry: 0 });
-      assert.equal(house.rows("SELECT name FROM share_groups").length, 1);
-      const { client } = await house.connect({
-        clientId: "last",
-        cleanStart: true,
-        properties: { sessionExpiry: expiry },
-      });
-      await last.expectClose(0x8e);
-      assert.deepEqual(house.rows("SELECT name FROM share_groups"), [], `expiry ${expiry}`);
-      for (const each of [client, resumed]) each.close();
-      await house.away("last");
-      await house.away("passing");
-    }
-  },
-  ["sqlite"],
-);
+test("a group's cursor goes with the record of its last kept member, whatever session replaces that", async (house) => {
+  for (const expiry of [0, 3_600]) {
+    const last = await durableOn(house, "last", "$share/g/t");
+    // Resumed for one connection, it holds the group no more than a session that never was kept.
+    const passing = await durableOn(house, "passing", "$share/g/t");
+    passing.close();
+    await house.away("passing");
+    const { client: resumed } = await durable(house, "passing", { expiry: 0 });
+    assert.equal(house.rows("SELECT name FROM share_groups").length, 1);
+    const { client } = await house.connect({
+      clientId: "last",
+      cleanStart: true,
+      properties: { sessionExpiry: expiry },
+    });
+    await last.expectClose(0x8e);
+    assert.deepEqual(house.rows("SELECT name FROM share_groups"), [], `expiry ${expiry}`);
+    for (const each of [client, resumed]) each.close();
+    await house.away("last");
+    await house.away("passing");
+  }
+});
 
 /** Two members of one group, and somebody else for whom the log keeps everything. */
 async function twoMembers(house: House): Promise<[WireClient, WireClient, WireClient]> {
@@ -316,30 +301,25 @@ overBoth(
   },
 );
 
-overBoth(
-  "a restart does not repeat to a group at QoS 0 what the log holds for others",
-  {},
-  async (house) => {
-    {
-      using away = (await durable(house, "away")).client;
-      await subscribed(away, "news");
-      await left(away);
-      using member = (await durable(house, "member")).client;
-      await subscribed(member, "$share/desk/news", 0);
-      await left(member);
-    }
-    await house.restart();
-    {
-      using member = (await durable(house, "member")).client;
-      using writer = await house.client();
-      await published(writer, "news", "once");
-      await taken(member, "news", "once");
-      await left(member);
-    }
-    await house.restart();
+test("a restart does not repeat to a group at QoS 0 what the log holds for others", async (house) => {
+  {
+    using away = (await durable(house, "away")).client;
+    await subscribed(away, "news");
+    await left(away);
+    using member = (await durable(house, "member")).client;
+    await subscribed(member, "$share/desk/news", 0);
+    await left(member);
+  }
+  await house.restart();
+  {
     using member = (await durable(house, "member")).client;
     using writer = await house.client();
-    await nothingBeforeMarker(member, writer, "news");
-  },
-  ["sqlite"],
-);
+    await published(writer, "news", "once");
+    await taken(member, "news", "once");
+    await left(member);
+  }
+  await house.restart();
+  using member = (await durable(house, "member")).client;
+  using writer = await house.client();
+  await nothingBeforeMarker(member, writer, "news");
+});

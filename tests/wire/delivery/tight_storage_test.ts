@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { memory } from "../../../src/platform/memory/account.ts";
 import { subscribed } from "../../support/clients.ts";
-import { House, overBoth } from "../../support/house.ts";
+import { House, overBoth, testsWith } from "../../support/house.ts";
 import {
   absent,
   assertRestoredBacklogYields,
@@ -19,6 +19,7 @@ const BOUNDED = {
   limits: "max_message_size: 64KiB",
   channels: "log: {type: append}",
 };
+const test = testsWith(BOUNDED, ["memory"]);
 const UNBORROWED = { ...BOUNDED, limits: `${BOUNDED.limits}\nborrow_queue_room: false` };
 const SHARE = "$share/g/x";
 
@@ -79,54 +80,39 @@ overBoth("D8.70 a large max_message_size cuts a backlog in memory only for a lar
   assert.equal(await kept(house, "valve", 1), 1);
 }, ["memory"]);
 
-overBoth(
-  "D8.70 a reader that is back keeps its restored backlog on tight storage",
-  BOUNDED,
-  async (house) => {
-    using _reader = await lagging(house, "x");
-    await send(house, "x", 200);
-    await house.restart();
-    const properties = { sessionExpiry: 60, receiveMaximum: 1 };
-    using _back = await house.client({ clientId: "x", cleanStart: false, properties });
-    await send(house, "log/x", 40);
-    assert.equal(await kept(house, "x", 200), 200);
-  },
-  ["memory"],
-);
+test("D8.70 a reader that is back keeps its restored backlog on tight storage", async (house) => {
+  using _reader = await lagging(house, "x");
+  await send(house, "x", 200);
+  await house.restart();
+  const properties = { sessionExpiry: 60, receiveMaximum: 1 };
+  using _back = await house.client({ clientId: "x", cleanStart: false, properties });
+  await send(house, "log/x", 40);
+  assert.equal(await kept(house, "x", 200), 200);
+});
 
-overBoth(
-  "D8.70 a start on full storage makes room before the first write",
-  BOUNDED,
-  async (house) => {
-    await absent(house, "valve");
-    await send(house, "valve", 1, 10);
-    using _reader = await lagging(house, "x");
-    await send(house, "x", 249);
-    await house.restart();
-    await send(house, "log/x", 2, 60_000);
-    assert.equal(house.counters.deliveriesEvicted, 0);
-    assert.equal(await kept(house, "valve", 1), 1);
-  },
-  ["memory"],
-);
+test("D8.70 a start on full storage makes room before the first write", async (house) => {
+  await absent(house, "valve");
+  await send(house, "valve", 1, 10);
+  using _reader = await lagging(house, "x");
+  await send(house, "x", 249);
+  await house.restart();
+  await send(house, "log/x", 2, 60_000);
+  assert.equal(house.counters.deliveriesEvicted, 0);
+  assert.equal(await kept(house, "valve", 1), 1);
+});
 
-overBoth(
-  "D8.70 the largest restored backlog yields first, and a shared message counts once",
-  BOUNDED,
-  async (house) => {
-    using _small = await lagging(house, "small");
-    using _large = await lagging(house, "x");
-    await send(house, "small", 40);
-    using _twin = await lagging(house, "twin", "+");
-    await send(house, "x", 100);
-    await house.restart();
-    await send(house, "log/x", 105);
-    await house.settled();
-    assert.ok(usedShare(house) > 0.9 && usedShare(house) < 0.94, `${usedShare(house)} is used`);
-    assert.equal(await kept(house, "small", 40), 40);
-  },
-  ["memory"],
-);
+test("D8.70 the largest restored backlog yields first, and a shared message counts once", async (house) => {
+  using _small = await lagging(house, "small");
+  using _large = await lagging(house, "x");
+  await send(house, "small", 40);
+  using _twin = await lagging(house, "twin", "+");
+  await send(house, "x", 100);
+  await house.restart();
+  await send(house, "log/x", 105);
+  await house.settled();
+  assert.ok(usedShare(house) > 0.9 && usedShare(house) < 0.94, `${usedShare(house)} is used`);
+  assert.equal(await kept(house, "small", 40), 40);
+});
 
 for (const filter of ["+", "$share/g/+"]) {
   for (const own of [0, 100]) {
@@ -180,44 +166,34 @@ overBoth("a restored backlog stays whole when another queue overfills the burst 
   assert.equal(await kept(house, "x", 101), 101);
 }, ["memory"]);
 
-overBoth(
-  "a stop that disconnects a reader does not cut its restored backlog",
-  BOUNDED,
-  async (house) => {
-    using _reader = await lagging(house, "x");
-    await send(house, "x", 200);
-    await house.restart();
-    const properties = { sessionExpiry: 60, receiveMaximum: 1 };
-    using _back = await house.client({ clientId: "x", cleanStart: false, properties });
-    await send(house, "log/x", 40);
-    await house.broker.stopSessions();
-    await house.away("x");
-    await new Promise((settled) =>
-      house.providers.get("store").submit({ rows: [], bytes: 0, settled })
-    );
-    await house.settled();
-    assert.deepEqual(causes(house), []);
-  },
-  ["memory"],
-);
+test("a stop that disconnects a reader does not cut its restored backlog", async (house) => {
+  using _reader = await lagging(house, "x");
+  await send(house, "x", 200);
+  await house.restart();
+  const properties = { sessionExpiry: 60, receiveMaximum: 1 };
+  using _back = await house.client({ clientId: "x", cleanStart: false, properties });
+  await send(house, "log/x", 40);
+  await house.broker.stopSessions();
+  await house.away("x");
+  await new Promise((settled) =>
+    house.providers.get("store").submit({ rows: [], bytes: 0, settled })
+  );
+  await house.settled();
+  assert.deepEqual(causes(house), []);
+});
 
 for (const filter of ["x", SHARE]) {
-  overBoth(
-    `D8.71 a restored loan of ${filter} is returned before half is used`,
-    BOUNDED,
-    async (house) => {
-      // The reader was connected at an earlier stop, and has not been back.
-      using _reader = await lagging(house, "x", filter);
-      await house.restart(1_000);
-      await send(house, "x", 60);
-      await house.restart(1_000);
-      await send(house, "log/x", 90);
-      await house.settled();
-      assert.deepEqual(causes(house), OF_STORAGE);
-      assert.ok(usedShare(house) < 0.5, `${usedShare(house)} is used`);
-    },
-    ["memory"],
-  );
+  test(`D8.71 a restored loan of ${filter} is returned before half is used`, async (house) => {
+    // The reader was connected at an earlier stop, and has not been back.
+    using _reader = await lagging(house, "x", filter);
+    await house.restart(1_000);
+    await send(house, "x", 60);
+    await house.restart(1_000);
+    await send(house, "log/x", 90);
+    await house.settled();
+    assert.deepEqual(causes(house), OF_STORAGE);
+    assert.ok(usedShare(house) < 0.5, `${usedShare(house)} is used`);
+  });
 
   overBoth(`D8.70 a restored burst of ${filter} is no loan`, BOUNDED, async (house, provider) => {
     using _reader = await lagging(house, "x", filter);
@@ -230,43 +206,31 @@ for (const filter of ["x", SHARE]) {
     }
   });
 
-  overBoth(
-    `D8.70 nor is one of ${filter} that went on growing after its reader left`,
-    BOUNDED,
-    async (house) => {
-      const reader = await lagging(house, "x", filter);
-      await send(house, "x", 25);
-      reader.close();
-      await house.away("x");
-      await house.time.pass(1);
-      await send(house, "x", 35, PICTURE, 25);
-      await house.restart(1_000);
-      await send(house, "log/x", 90);
-      assert.equal(await kept(house, "x", 60), 60);
-    },
-    ["memory"],
-  );
+  test(`D8.70 nor is one of ${filter} that went on growing after its reader left`, async (house) => {
+    const reader = await lagging(house, "x", filter);
+    await send(house, "x", 25);
+    reader.close();
+    await house.away("x");
+    await house.time.pass(1);
+    await send(house, "x", 35, PICTURE, 25);
+    await house.restart(1_000);
+    await send(house, "log/x", 90);
+    assert.equal(await kept(house, "x", 60), 60);
+  });
 }
 
 for (const filter of ["x", SHARE]) {
-  overBoth(
-    `the alert blames max_bytes if it lets ${filter} borrow nothing`,
-    BOUNDED,
-    async (house) => {
-      await absent(house, "x", filter);
-      await send(house, "log/x", 130);
-      await send(house, "x", 25);
-      assert.deepEqual(causes(house), OF_STORAGE);
-      const { fields } = house.log.lines.find(({ msg }) =>
-        msg.includes("queue is full; its oldest")
-      );
-      assert.deepEqual(
-        [fields.shortage, fields.remedy],
-        ["low_storage", "raise the provider's max_bytes"],
-      );
-    },
-    ["memory"],
-  );
+  test(`the alert blames max_bytes if it lets ${filter} borrow nothing`, async (house) => {
+    await absent(house, "x", filter);
+    await send(house, "log/x", 130);
+    await send(house, "x", 25);
+    assert.deepEqual(causes(house), OF_STORAGE);
+    const { fields } = house.log.lines.find(({ msg }) => msg.includes("queue is full; its oldest"));
+    assert.deepEqual(
+      [fields.shortage, fields.remedy],
+      ["low_storage", "raise the provider's max_bytes"],
+    );
+  });
 
   Deno.test(`D8.72 ${filter} gives a disk what it lacks once, and the alert blames the disk`, async () => {
     await using house = await House.open();

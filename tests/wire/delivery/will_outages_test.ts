@@ -10,10 +10,11 @@ import {
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { House, overBoth } from "../../support/house.ts";
+import { House, overBoth, testsWith } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 const config = { channels: "log: {type: append}\nstate: {type: latest}" };
+const test = testsWith(config);
 const WAITS = "a Will waits for its storage; it is tried again every second";
 
 /** Connects the client `pump` with a Will and cuts its connection while every publish is refused. */
@@ -34,9 +35,7 @@ async function dieDuringOutage(
 
 for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 0]] as const) {
   for (const topic of ["log/pump", "state/pump", "plain/pump"]) {
-    overBoth(`D19.17 the Will of ${session} on ${topic} comes once storage is back`, config, async (
-      house,
-    ) => {
+    test(`D19.17 the Will of ${session} on ${topic} comes once storage is back`, async (house) => {
       using watcher = (await durable(house, "watcher")).client;
       await subscribed(watcher, topic);
       await dieDuringOutage(house, topic, expiry, topic === "log/pump" ? "disk" : "failed");
@@ -74,42 +73,32 @@ for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 
     const order = backFirst
       ? "comes before what it says next"
       : "is dropped if storage is still away";
-    overBoth(
-      `D19.17 the waiting Will of ${session} that returns ${order}`,
-      config,
-      async (house) => {
-        using watcher = await readerOn(house, "watcher", "log/pump");
-        await dieDuringOutage(house, "log/pump", expiry);
-        if (backFirst) house.faults.relent("submit");
-        using pump = (await durable(house, "pump", { expiry })).client;
-        house.faults.relent("submit");
-        await published(pump, "log/pump", "online");
-        await house.time.pass(3_000);
-        if (backFirst) await taken(watcher, "log/pump", "offline");
-        await taken(watcher, "log/pump", "online");
-        await nothingMore(watcher);
-        assert.equal(house.lines("a Will could not be published").length, backFirst ? 0 : 1);
-      },
-    );
+    test(`D19.17 the waiting Will of ${session} that returns ${order}`, async (house) => {
+      using watcher = await readerOn(house, "watcher", "log/pump");
+      await dieDuringOutage(house, "log/pump", expiry);
+      if (backFirst) house.faults.relent("submit");
+      using pump = (await durable(house, "pump", { expiry })).client;
+      house.faults.relent("submit");
+      await published(pump, "log/pump", "online");
+      await house.time.pass(3_000);
+      if (backFirst) await taken(watcher, "log/pump", "offline");
+      await taken(watcher, "log/pump", "online");
+      await nothingMore(watcher);
+      assert.equal(house.lines("a Will could not be published").length, backFirst ? 0 : 1);
+    });
   }
 }
 
-overBoth(
-  "D19.17 a retained QoS 0 Will is passed on once, and stored when the disk has room",
-  config,
-  async (
-    house,
-  ) => {
-    using watcher = await readerOn(house, "watcher", "plain/pump", 0);
-    await dieDuringOutage(house, "plain/pump", 0, "disk", 0);
-    await taken(watcher, "plain/pump", "offline");
-    await house.time.pass(3_000);
-    await nothingMore(watcher);
-    house.faults.relent("submit");
-    await house.time.pass(1_000);
-    await until("the retained value", () => house.broker.retained.size() === 1);
-  },
-);
+test("D19.17 a retained QoS 0 Will is passed on once, and stored when the disk has room", async (house) => {
+  using watcher = await readerOn(house, "watcher", "plain/pump", 0);
+  await dieDuringOutage(house, "plain/pump", 0, "disk", 0);
+  await taken(watcher, "plain/pump", "offline");
+  await house.time.pass(3_000);
+  await nothingMore(watcher);
+  house.faults.relent("submit");
+  await house.time.pass(1_000);
+  await until("the retained value", () => house.broker.retained.size() === 1);
+});
 
 for (
   const [keepAlive, grace, waitsMs] of [
@@ -161,43 +150,33 @@ async function roomReturns(house: House): Promise<void> {
 }
 
 for (const topic of ["log/pump", "state/pump", "plain/pump"]) {
-  overBoth(
-    `D19.17 a Will on ${topic} that waits for room does not follow its device's "online"`,
-    config,
-    async (house) => {
-      using watcher = await readerOn(house, "watcher", topic);
-      await dieAtMaxBytes(house, "random-1", topic);
-      const will = { topic, payload: "offline", qos: 1, retain: true };
-      using pump = await house.client({ clientId: "random-2", will });
-      house.faults.relent("submit");
-      await published(pump, topic, "online", { retain: true });
-      await roomReturns(house);
-      await taken(watcher, topic, "online");
-      await nothingMore(watcher);
-    },
-  );
+  test(`D19.17 a Will on ${topic} that waits for room does not follow its device's "online"`, async (house) => {
+    using watcher = await readerOn(house, "watcher", topic);
+    await dieAtMaxBytes(house, "random-1", topic);
+    const will = { topic, payload: "offline", qos: 1, retain: true };
+    using pump = await house.client({ clientId: "random-2", will });
+    house.faults.relent("submit");
+    await published(pump, topic, "online", { retain: true });
+    await roomReturns(house);
+    await taken(watcher, topic, "online");
+    await nothingMore(watcher);
+  });
 }
 
 for (const topic of ["state/pump", "plain/pump"]) {
-  overBoth(
-    `D19.17 a Will that waits for room replaces nobody's newer value of ${topic}`,
-    config,
-    async (house) => {
-      using watcher = await readerOn(house, "watcher", topic);
-      await dieAtMaxBytes(house, "pump", topic);
-      using other = await house.client({ clientId: "without-a-will" });
-      house.faults.relent("submit");
-      await published(other, topic, "replaced", { retain: true });
-      await roomReturns(house);
-      await taken(watcher, topic, "replaced");
-      await nothingMore(watcher);
-    },
-  );
+  test(`D19.17 a Will that waits for room replaces nobody's newer value of ${topic}`, async (house) => {
+    using watcher = await readerOn(house, "watcher", topic);
+    await dieAtMaxBytes(house, "pump", topic);
+    using other = await house.client({ clientId: "without-a-will" });
+    house.faults.relent("submit");
+    await published(other, topic, "replaced", { retain: true });
+    await roomReturns(house);
+    await taken(watcher, topic, "replaced");
+    await nothingMore(watcher);
+  });
 }
 
-overBoth("D19.17 a Will that waits for room outlasts another device's news", config, async (
-  house,
-) => {
+test("D19.17 a Will that waits for room outlasts another device's news", async (house) => {
   using watcher = await readerOn(house, "watcher", "log/all");
   await dieAtMaxBytes(house, "a", "log/all", "a is offline");
   using b = await house.client({ clientId: "b", will: { topic: "log/all", payload: "b is gone" } });
@@ -208,19 +187,15 @@ overBoth("D19.17 a Will that waits for room outlasts another device's news", con
   await taken(watcher, "log/all", "a is offline");
 });
 
-overBoth(
-  "D19.17 a short visit of its client ends a Will's wait for room",
-  config,
-  async (house) => {
-    using watcher = await readerOn(house, "watcher", "state/#");
-    for (const id of ["dead", "sleepy"]) await dieAtMaxBytes(house, id, `state/${id}`);
-    await left(await house.client({ clientId: "sleepy" }));
-    await until("the end", () => house.broker.sessions.get("sleepy") === undefined);
-    await roomReturns(house);
-    await taken(watcher, "state/dead", "offline");
-    await nothingMore(watcher);
-  },
-);
+test("D19.17 a short visit of its client ends a Will's wait for room", async (house) => {
+  using watcher = await readerOn(house, "watcher", "state/#");
+  for (const id of ["dead", "sleepy"]) await dieAtMaxBytes(house, id, `state/${id}`);
+  await left(await house.client({ clientId: "sleepy" }));
+  await until("the end", () => house.broker.sessions.get("sleepy") === undefined);
+  await roomReturns(house);
+  await taken(watcher, "state/dead", "offline");
+  await nothingMore(watcher);
+});
 
 Deno.test("D19.17 a Will is not repeated in its channel while its table is at max_bytes", async () => {
   await using house = await House.open({
