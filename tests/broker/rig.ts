@@ -2,7 +2,6 @@
 import type { Limits } from "../../src/config/configuration.ts";
 import type { Sent } from "../support/generate_deliveries.ts";
 import { type Clock, fromMilliseconds, type Nanoseconds } from "../../src/platform/time/clock.ts";
-import type { Log, LogFields } from "../../src/platform/log/log.ts";
 import type { Timer, Timers } from "../../src/platform/time/timers.ts";
 import type { Context } from "../../src/broker/context.ts";
 import { Counters } from "../../src/broker/diagnostics/counters.ts";
@@ -14,6 +13,9 @@ import type { StoreSpec } from "../../src/storage/contract.ts";
 import { type Message, newMessage, recordSize } from "../../src/storage/record.ts";
 import { coreContext } from "../../src/server/context.ts";
 import { loadOptions } from "../support/assembly.ts";
+import { RecordingLog } from "../support/recording_log.ts";
+
+export { RecordingLog };
 
 export const START = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
 
@@ -132,26 +134,6 @@ export class RecordingLink implements ClientLink {
 
   end(closeReason: CloseReason): void {
     this.ended ??= closeReason;
-  }
-}
-
-export class RecordingLog implements Log {
-  readonly lines: { level: string; msg: string; fields: LogFields }[] = [];
-
-  debug(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "debug", msg, fields });
-  }
-  info(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "info", msg, fields });
-  }
-  warn(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "warn", msg, fields });
-  }
-  error(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "error", msg, fields });
-  }
-  enabled(): boolean {
-    return true;
   }
 }
 

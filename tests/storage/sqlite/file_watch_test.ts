@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { HeapTimers } from "../../../src/platform/time/timers.ts";
 import { FileWatch } from "../../../src/storage/sqlite/loop/file_watch.ts";
-import { inTempDir, RecordedLog } from "./support/provider.ts";
+import { RecordingLog } from "../../support/recording_log.ts";
+import { inTempDir } from "./support/provider.ts";
 
 /** A watch of `filePath` on a slow disk: `meanwhile` happens before its `nth` answer arrives. */
 function watched(filePath: string, nth: number, meanwhile: (watch: FileWatch) => unknown) {
   for (const suffix of ["", "-wal"]) Deno.writeTextFileSync(filePath + suffix, "");
   const timers = new HeapTimers({ monotonic: () => 0, wall: () => 0n }, assert.ifError);
-  const log = new RecordedLog();
+  const log = new RecordingLog();
   const watch = new FileWatch({ provider: "plant", filePath, timers, log, changed() {} });
   const { stat } = Deno;
   Deno.stat = async (path) => {

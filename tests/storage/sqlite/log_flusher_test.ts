@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { HeapTimers } from "../../../src/platform/time/timers.ts";
 import type { StorageFailure } from "../../../src/storage/contract.ts";
 import { LogFlusher } from "../../../src/storage/sqlite/loop/log_flusher.ts";
-import { RecordedLog } from "./support/provider.ts";
+import { RecordingLog } from "../../support/recording_log.ts";
 
 const INTERVAL_MS = 150;
 
@@ -13,7 +13,7 @@ class FlusherRig {
   readonly timers = new HeapTimers(this.clock, (error) => {
     throw error;
   });
-  readonly log = new RecordedLog();
+  readonly log = new RecordingLog();
   started = 0;
   recoveries: ((recovered: boolean) => void)[] = [];
   #running: { resolve(): void; reject(error: Error): void } | undefined;

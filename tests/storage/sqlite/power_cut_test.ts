@@ -11,10 +11,10 @@ import {
   inTempDir,
   message,
   publish,
-  RecordedLog,
   testProvider,
   withProvider,
 } from "./support/provider.ts";
+import { RecordingLog } from "../../support/recording_log.ts";
 import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [
@@ -101,7 +101,7 @@ Deno.test("X32 whatever of the log a power cut leaves, a prefix of the commits i
         const torn = new Uint8Array(dice.roll(4096)).map(() => dice.roll(256));
         Deno.writeFileSync(`${file}-wal`, Buffer.concat([rest, torn]));
       } else Deno.writeFileSync(`${file}-wal`, rest);
-      assert.notEqual(warnOfDamagedLog(file, "plant", new RecordedLog()), "lost", `cut at ${cut}`);
+      assert.notEqual(warnOfDamagedLog(file, "plant", new RecordingLog()), "lost", `cut at ${cut}`);
       const { findings } = await check(file);
       assert.deepEqual(findings, [], `cut at ${cut}`);
       const next = nextOf(file);

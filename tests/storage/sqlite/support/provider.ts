@@ -1,5 +1,4 @@
 import { systemClock } from "../../../../src/platform/time/clock.ts";
-import type { Log, LogFields } from "../../../../src/platform/log/log.ts";
 import { HeapTimers } from "../../../../src/platform/time/timers.ts";
 import type {
   AppendStore,
@@ -14,33 +13,14 @@ import {
   SqliteProvider,
   type SqliteProviderOptions,
 } from "../../../../src/storage/sqlite/provider.ts";
+import { RecordingLog } from "../../../support/recording_log.ts";
 import { storageThread } from "../../../support/storage_threads.ts";
-
-/** Lines a provider logged, for tests that read them. */
-export class RecordedLog implements Log {
-  lines: { level: string; msg: string; fields: LogFields }[] = [];
-  debug(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "debug", msg, fields });
-  }
-  info(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "info", msg, fields });
-  }
-  warn(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "warn", msg, fields });
-  }
-  error(msg: string, fields: LogFields = {}): void {
-    this.lines.push({ level: "error", msg, fields });
-  }
-  enabled(): boolean {
-    return true;
-  }
-}
 
 export const spawnStorageWorker = storageThread;
 
 export interface TestProvider {
   readonly provider: SqliteProvider;
-  readonly log: RecordedLog;
+  readonly log: RecordingLog;
   readonly fatal: StorageFailure[];
   /** Closes the provider and stops its timers. */
   stop(): Promise<void>;
@@ -50,7 +30,7 @@ export function testProvider(
   filePath: string,
   options: Partial<SqliteProviderOptions> = {},
 ): TestProvider {
-  const log = new RecordedLog();
+  const log = new RecordingLog();
   const fatal: StorageFailure[] = [];
   const timers = new HeapTimers(systemClock, (error) => {
     throw error;
