@@ -26,9 +26,7 @@ Deno.test("a resumed session gets what changed while it was away, both protocols
 Deno.test("what waited when the connection went is served at the resume, state or change", async () => {
   const rig = await LatestRig.make();
   for (const topic of ["s/a", "s/b", "s/c"]) rig.publish(topic, "1");
-  const session = rig.client("c", { receiveMaximum: 2 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 2 });
   rig.publish("s/d", "1");
   assert.deepEqual(taken(session), ["R s/a=1", "R s/b=1"]);
   const link = await rig.reconnect(session);
@@ -52,9 +50,7 @@ Deno.test("D7.1 a value that is too large ends the connection, until a SUBSCRIBE
   rig.publish("s/a", "1");
   rig.publish("s/b", "x".repeat(200));
   rig.publish("s/c", "1");
-  const session = rig.client("c", { link: new RecordingLink(5, 100) });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ link: new RecordingLink(5, 100) });
   assert.equal(linkOf(session).ended?.code, 0x95);
   assert.deepEqual(taken(session), ["R s/a=1"]);
   assert.equal(rig.channel.view(session)?.lowestOwed, 1);
@@ -84,9 +80,7 @@ Deno.test("D7.1 a value that is too large ends the connection, until a SUBSCRIBE
 
 Deno.test("D7.1 a live change that is too large is noted, and what follows is owed", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { link: new RecordingLink(5, 100) });
-  rig.subscribe(session, "s/#", { qos: 0 });
-  await quiet();
+  const session = await rig.subscriber({ link: new RecordingLink(5, 100), qos: 0 });
   rig.publish("s/a", "x".repeat(200), { qos: 0 });
   rig.publish("s/b", "1", { qos: 0 });
   assert.equal(linkOf(session).ended?.code, 0x95);
@@ -97,9 +91,7 @@ Deno.test("D7.1 a live change that is too large is noted, and what follows is ow
 
 Deno.test("D7.1 an unacknowledged value that a later connection cannot take stays on the wire", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   rig.publish("s/a", "x".repeat(200));
   const small = await rig.reconnect(session, new RecordingLink(5, 100));
   assert.equal(small.ended?.code, 0x95);
@@ -109,9 +101,7 @@ Deno.test("D7.1 an unacknowledged value that a later connection cannot take stay
 
 Deno.test("D13.17 a superseded value is not sent again; a current one is, under its identifier", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#", { qos: 2 });
-  await quiet();
+  const session = await rig.subscriber({ qos: 2 });
   for (const topic of ["s/a", "s/b", "s/c", "s/d"]) rig.publish(topic, "1");
   rig.publish("s/e", "1", { qos: 2 });
   session.detach();
@@ -136,9 +126,7 @@ Deno.test("D13.17 a superseded value is not sent again; a current one is, under 
 
 Deno.test("D13.17 a value superseded while connected, by a newer one acknowledged before it", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   rig.publish("s/a", "1");
   rig.publish("s/a", "2");
   session.outbox.onPuback(2);
@@ -202,9 +190,7 @@ Deno.test("D13.19 a deletion made while away is not reported, one that waited is
 Deno.test("D13.20 a session that came back from a restart gets the whole state", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
-  const session = rig.client("c", { link: null });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ link: null });
   rig.publish("s/b", "1");
   await rig.reconnect(session);
   assert.deepEqual(taken(session), ["R s/a=1", "R s/b=1"]);
@@ -227,9 +213,7 @@ Deno.test("a connection that is replaced before it was served loses no owed valu
 
 Deno.test("a session that unsubscribed and came back is not sent what a newer view superseded", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   rig.publish("s/a", "1");
   session.unsubscribe("s/#");
   rig.channel.leave(session);
@@ -250,9 +234,7 @@ Deno.test("a value that grew too old while it waited is not sent", async () => {
     retentionPeriodMs: 1_000,
     deletionRetentionPeriodMs: 5_000,
   });
-  const session = rig.client("c", { receiveMaximum: 1 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1 });
   rig.publish("s/x", "fills the window");
   rig.publish("s/a", "1");
   rig.publish("s/b", "1");
@@ -294,8 +276,6 @@ Deno.test("without periods nothing ever ends", async () => {
   rig.publish("s/a", "1");
   await rig.time.pass(365 * 86_400_000);
   await rig.channel.sweep(rig.time.wall());
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   assert.deepEqual(taken(session), ["R s/a=1"]);
 });

@@ -19,6 +19,12 @@ export interface Subscribing {
   readonly deletions?: boolean;
 }
 
+interface Connecting {
+  readonly queueBytes?: number;
+  readonly receiveMaximum?: number;
+  readonly link?: RecordingLink | null;
+}
+
 export class LatestRig extends CoreRig {
   channel!: LatestChannel;
   /** Reads of the store wait for `Page.answer` when set. */
@@ -42,14 +48,7 @@ export class LatestRig extends CoreRig {
   }
 
   /** A session with a connection; away with `link: null`. */
-  client(
-    clientId: string,
-    options: {
-      queueBytes?: number;
-      receiveMaximum?: number;
-      link?: RecordingLink | null;
-    } = {},
-  ): Session {
+  client(clientId: string, options: Connecting = {}): Session {
     const { queueBytes = 1024 * 1024, receiveMaximum = 65_535, link } = options;
     const session = new Session({ clientId, user: "", queueBytes });
     session.lifetime.expiry = 3_600;
@@ -78,6 +77,14 @@ export class LatestRig extends CoreRig {
       }, false);
     }
     this.channel.join(session, list.map((filter) => ({ filter, stateScan, deletions })));
+  }
+
+  /** The session `c`, once it has subscribed to `s/#` and the broker is quiet. */
+  async subscriber(options: Connecting & Subscribing = {}): Promise<Session> {
+    const session = this.client("c", options);
+    this.subscribe(session, "s/#", options);
+    await quiet();
+    return session;
   }
 
   /** Stores and reports; the offset taken. */

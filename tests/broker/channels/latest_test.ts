@@ -11,9 +11,7 @@ Deno.test("a subscriber gets the state with RETAIN, then changes without", async
   rig.publish("s/a", "1");
   rig.publish("s/b", "2", { retain: true });
   rig.publish("other", "x");
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   assert.deepEqual(taken(session), ["R s/a=1", "R s/b=2"]);
   rig.publish("s/b", "3", { retain: true });
   rig.publish("s/c", "4");
@@ -24,9 +22,7 @@ Deno.test("a subscriber gets the state with RETAIN, then changes without", async
 Deno.test("Retain As Published shows the publisher's flag on changes only", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1", { retain: false });
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#", { retainAsPublished: true });
-  await quiet();
+  const session = await rig.subscriber({ retainAsPublished: true });
   rig.publish("s/a", "2", { retain: true });
   rig.publish("s/a", "3", { retain: false });
   assert.deepEqual(taken(session), ["R s/a=1", "R s/a=2", "s/a=3"]);
@@ -35,9 +31,7 @@ Deno.test("Retain As Published shows the publisher's flag on changes only", asyn
 Deno.test("without a state pass only changes are served", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#", { stateScan: false });
-  await quiet();
+  const session = await rig.subscriber({ stateScan: false });
   rig.publish("s/a", "2");
   assert.deepEqual(taken(session), ["s/a=2"]);
 });
@@ -66,9 +60,7 @@ Deno.test("a deletion is live to everybody and state only to who asks", async ()
 
 Deno.test("a deletion of nothing is delivered live, without an offset", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   assert.equal(rig.publish("s/a", ""), 0);
   const [delivery] = linkOf(session).deliveries;
   assert.deepEqual(shown([delivery]), ["s/a="]);
@@ -77,9 +69,7 @@ Deno.test("a deletion of nothing is delivered live, without an offset", async ()
 
 Deno.test("a waiting value gives way to a deletion of nothing, and that to a new value", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1 });
   rig.publish("s/x", "fills the window");
   rig.publish("s/a", "1");
   await rig.provider.latest("state").removeMany([{ topic: "s/a", offset: 2 }]);
@@ -144,9 +134,7 @@ Deno.test("D10.5 the session's own values are withheld by No Local, in both halv
   const rig = await LatestRig.make();
   rig.publish("s/a", "mine", { clientId: "c" });
   rig.publish("s/b", "theirs");
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#", { noLocal: true });
-  await quiet();
+  const session = await rig.subscriber({ noLocal: true });
   rig.publish("s/b", "mine too", { clientId: "c" });
   rig.publish("s/a", "theirs too");
   assert.deepEqual(taken(session), ["R s/b=theirs", "s/a=theirs too"]);
@@ -175,9 +163,7 @@ Deno.test("nothing is delivered under a filter that was unsubscribed, pass or ch
 
 Deno.test("D10.5 what waits of a topic goes when the session's own change replaces it", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1 });
-  rig.subscribe(session, "s/#", { noLocal: true });
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1, noLocal: true });
   rig.publish("s/x", "fills the window");
   rig.publish("s/a", "theirs");
   rig.publish("s/a", "mine", { clientId: "c" });
@@ -201,9 +187,7 @@ Deno.test("I13 filters that come and go leave nothing behind", async () => {
 
 Deno.test("what waits for the window is one value a topic, in the order topics began to wait", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1 });
   for (const [topic, payload] of [["a", "1"], ["a", "2"], ["b", "1"], ["a", "3"], ["b", "2"]]) {
     rig.publish(`s/${topic}`, payload);
   }
@@ -218,9 +202,7 @@ Deno.test("what waits for the window is one value a topic, in the order topics b
 
 Deno.test("a QoS 0 subscriber whose socket is slow gets the newest values when it drains", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#", { qos: 0 });
-  await quiet();
+  const session = await rig.subscriber({ qos: 0 });
   linkOf(session).buffered = 1024 * 1024;
   for (let i = 0; i < 10; i++) rig.publish("s/a", String(i));
   await quiet();
@@ -233,9 +215,7 @@ Deno.test("a QoS 0 subscriber whose socket is slow gets the newest values when i
 
 Deno.test("I13 changes past the memory bound are read back from the store, deletions among them", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1, queueBytes: 16 * 1024 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1, queueBytes: 16 * 1024 });
   rig.publish("s/first", "fills the window");
   for (let round = 0; round < 3; round++) {
     for (let i = 0; i < 200; i++) rig.publish(`s/${i}`, i === 150 && round === 2 ? "" : `${round}`);
@@ -256,9 +236,7 @@ Deno.test("I13 changes past the memory bound are read back from the store, delet
 
 Deno.test("I13 what memory had no room for is owed when the connection goes", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1, queueBytes: 4 * 1024 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1, queueBytes: 4 * 1024 });
   rig.publish("s/first", "fills the window");
   rig.publish("s/a", "x".repeat(1_000));
   rig.publish("s/b", "read back");
@@ -276,9 +254,7 @@ Deno.test("I13 what memory had no room for is owed when the connection goes", as
 
 Deno.test("I13 a replacement that is too large for the bound leaves the room it had", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1, queueBytes: 16 * 1024 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1, queueBytes: 16 * 1024 });
   rig.publish("s/first", "fills the window");
   rig.publish("s/a", "small");
   rig.publish("s/b", "small");
@@ -295,9 +271,7 @@ Deno.test("I13 a replacement that is too large for the bound leaves the room it 
 Deno.test("a state pass reads no further than the window lets it", async () => {
   const rig = await LatestRig.make();
   for (let i = 0; i < 1_000; i++) rig.publish(`s/${i}`, "v");
-  const session = rig.client("c", { receiveMaximum: 10 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 10 });
   assert.equal(taken(session).length, 10);
   assert.ok(rig.read.length <= 2, `${rig.read.length} pages were read`);
   await acknowledgeAll(session);
@@ -308,9 +282,7 @@ Deno.test("a state pass reads no further than the window lets it", async () => {
 Deno.test("I13 pages of large values hold few of them", async () => {
   const rig = await LatestRig.make();
   for (let i = 0; i < 40; i++) rig.publish(`s/${i}`, "v".repeat(100_000));
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#", { qos: 0 });
-  await quiet();
+  const session = await rig.subscriber({ qos: 0 });
   assert.equal(taken(session).length, 40);
   assert.ok(Math.max(...rig.read) <= 8 && rig.read.slice(1).every((values) => values <= 2));
 });
@@ -332,9 +304,7 @@ Deno.test("I13 SUBSCRIBEs that come faster than they are served queue one pass",
 Deno.test("a SUBSCRIBE during a pass is served the whole state, from the start", async () => {
   const rig = await LatestRig.make();
   for (let i = 0; i < 10; i++) rig.publish(`s/${i}`, "v");
-  const session = rig.client("c", { receiveMaximum: 5 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 5 });
   assert.equal(taken(session).length, 5);
   rig.subscribe(session, "s/#");
   await acknowledgeAll(session);
@@ -345,9 +315,7 @@ Deno.test("a SUBSCRIBE during a pass is served the whole state, from the start",
 
 Deno.test("D13.12 a change reported after a newer one of its topic is let go", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c");
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   const [, late] = rig.store("s/a", "1");
   const [, other] = rig.store("s/b", "1");
   const [, newer] = rig.store("s/a", "2");
@@ -378,10 +346,8 @@ Deno.test("D13.12 a page that is older than a change that waits is not handed ov
 Deno.test("D13.12 a value read before its commit was reported is handed over once", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
-  const session = rig.client("c");
   rig.held = true;
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   const [, second] = rig.store("s/a", "2");
   const [, third] = rig.store("s/a", "3");
   const value = (await rig.provider.latest("state").get("s/a")) as StoredRecord;
@@ -395,9 +361,7 @@ Deno.test("D13.12 a value read before its commit was reported is handed over onc
 
 Deno.test("D13.12 a change reported after a deletion of nothing that followed it is let go", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1 });
   const [offset, late] = rig.store("s/a", "1");
   await rig.provider.latest("state").removeMany([{ topic: "s/a", offset }]);
   rig.publish("s/x", "fills the window");
@@ -411,10 +375,8 @@ Deno.test("D13.12 a page that was on its way when its filter was subscribed anew
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const value = (await rig.provider.latest("state").get("s/a"))!;
-  const session = rig.client("c");
   rig.held = true;
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   rig.subscribe(session, "s/#");
   await rig.pages[0].answer([value]);
   assert.deepEqual(taken(session), []);
@@ -430,10 +392,8 @@ Deno.test("a read that fails is said, counted and tried again a second later", a
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const value = (await rig.provider.latest("state").get("s/a"))!;
-  const session = rig.client("c");
   rig.held = true;
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   await rig.pages[0].fail(new Error("the card is gone"));
   assert.equal(
     rig.log.lines.filter(({ msg }) => msg.startsWith("cannot read a channel")).length,
@@ -452,10 +412,8 @@ Deno.test("a page that comes after the connection went, or after the view, is no
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const value = (await rig.provider.latest("state").get("s/a"))!;
-  const session = rig.client("c");
   rig.held = true;
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber();
   const link = await rig.reconnect(session);
   await rig.pages[0].answer([value]);
   assert.deepEqual(shown(link.deliveries), []);
@@ -466,9 +424,7 @@ Deno.test("a page that comes after the connection went, or after the view, is no
 
 Deno.test("payloads that wait or are unacknowledged share no memory with a read buffer", async () => {
   const rig = await LatestRig.make();
-  const session = rig.client("c", { receiveMaximum: 1 });
-  rig.subscribe(session, "s/#");
-  await quiet();
+  const session = await rig.subscriber({ receiveMaximum: 1 });
   const buffer = new Uint8Array(16).fill(0x61);
   for (const topic of ["s/a", "s/b"]) {
     rig.channel.recorded(

@@ -67,6 +67,13 @@ class QueueRig extends CoreRig {
     return session;
   }
 
+  /** A new worker, a moment after it has joined. */
+  async servedWorker(clientId: string): Promise<Session> {
+    const session = this.worker(clientId);
+    await this.time.pass(MOMENT);
+    return session;
+  }
+
   async answer(session: Session, offer: Sent, verdict: string): Promise<void> {
     await this.queue.answer(session, offer.reply!.correlationData, bytes(verdict));
     await quiet();
@@ -90,6 +97,13 @@ class QueueRig extends CoreRig {
     assert.ok(!window.belowFloor);
     return window.records;
   }
+}
+
+/** Opens a queue whose only job, `a`, has been offered to the worker `w`. */
+async function oneJobOffered(policy: Partial<JobPolicy> = {}) {
+  const rig = await QueueRig.open(policy);
+  rig.publish("a");
+  return { rig, worker: await rig.servedWorker("w") };
 }
 
 /** Names of the jobs a session was offered. */
@@ -168,8 +182,7 @@ Deno.test("new jobs and new workers are served at once", async () => {
 Deno.test("an answer brings the next job in the same turn", async () => {
   const rig = await QueueRig.open();
   for (const name of ["a", "b", "c"]) rig.publish(name);
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   await rig.answer(worker, last(worker), "ack");
   await rig.answer(worker, last(worker), "return");
   assert.deepEqual(offered(worker), ["a", "b", "b"]);
@@ -213,8 +226,7 @@ Deno.test("a worker with a full window is skipped, and served when it has room",
   rig.publish("b");
   await rig.time.pass(5 * MOMENT);
   assert.deepEqual(offered(full), ["a"]);
-  const other = rig.worker("other");
-  await rig.time.pass(MOMENT);
+  const other = await rig.servedWorker("other");
   assert.deepEqual(offered(other), ["b"]);
   rig.publish("c");
   full.outbox.onPuback(offer.packetId);
@@ -232,8 +244,7 @@ Deno.test("a job larger than the room of a worker goes to another, and does not 
   rig.publish("b", { payload: blob });
   await rig.time.pass(MOMENT);
   assert.equal(linkOf(narrow).deliveries.length, 1, "half of session_queue_bytes is on the wire");
-  const wide = rig.worker("wide");
-  await rig.time.pass(MOMENT);
+  const wide = await rig.servedWorker("wide");
   assert.equal(last(wide).message.topic, "jobs/b");
   rig.publish("c");
   narrow.outbox.onPuback(linkOf(narrow).deliveries[0].packetId);
@@ -304,8 +315,7 @@ Deno.test("UNSUBSCRIBE ends offers at once, and a job held may still be answered
   const rig = await QueueRig.open();
   rig.publish("a");
   rig.publish("b");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   rig.queue.leave(worker);
   await rig.time.pass(5 * MOMENT);
   await rig.answer(worker, last(worker), "ack");
@@ -333,18 +343,14 @@ Deno.test("no offer goes out after a leave that overtook it", async () => {
   await rig.time.pass(MOMENT);
   assert.deepEqual(offered(worker), []);
   store.offer = offer;
-  const other = rig.worker("other");
-  await rig.time.pass(MOMENT);
+  const other = await rig.servedWorker("other");
   assert.equal(labels(last(other)).get("saguin-attempt"), "1", "returned unspent");
 });
 
 // ----------------------------------------------------------------------------------------- answers
 
 Deno.test("every attempt has a Sent ID of its own, and the old one is dead", async () => {
-  const rig = await QueueRig.open();
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered();
   const first = last(worker);
   await rig.answer(worker, first, "return");
   await rig.time.pass(MOMENT);
@@ -397,10 +403,7 @@ Deno.test("D14.14 an attempt counts at PUBACK or at the answer, whichever comes 
     ["puback", "return"],
   ];
   for (const order of orders) {
-    const rig = await QueueRig.open();
-    rig.publish("a");
-    const worker = rig.worker("w");
-    await rig.time.pass(MOMENT);
+    const { rig, worker } = await oneJobOffered();
     const offer = last(worker);
     for (const step of order) {
       if (step === "puback") await rig.puback(worker, offer);
@@ -412,10 +415,7 @@ Deno.test("D14.14 an attempt counts at PUBACK or at the answer, whichever comes 
 });
 
 Deno.test("D14.14 PUBACK and return in one turn count once", async () => {
-  const rig = await QueueRig.open();
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered();
   const offer = last(worker);
   worker.outbox.onPuback(offer.packetId);
   await rig.answer(worker, offer, "return");
@@ -427,8 +427,7 @@ Deno.test("a late PUBACK of an answered job does not touch the next one", async 
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   rig.publish("b");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   const first = last(worker);
   await rig.answer(worker, first, "ack");
   worker.outbox.onPuback(first.packetId);
@@ -438,10 +437,7 @@ Deno.test("a late PUBACK of an answered job does not touch the next one", async 
 });
 
 Deno.test("a late PUBACK of an earlier delivery does not count for the job's next one", async () => {
-  const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered({ visibilityTimeoutMs: 1_000 });
   const first = last(worker);
   await rig.answer(worker, first, "return");
   await rig.time.pass(MOMENT);
@@ -458,8 +454,7 @@ Deno.test("the deadline of an answered job is not that of the worker's next one"
   rig.publish("a");
   rig.publish("b");
   rig.publish("c");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   await rig.puback(worker, last(worker));
   await rig.answer(worker, last(worker), "ack");
   await rig.time.pass(60_000);
@@ -467,10 +462,7 @@ Deno.test("the deadline of an answered job is not that of the worker's next one"
 });
 
 Deno.test("the visibility timeout starts at PUBACK, and without one there is none", async () => {
-  const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered({ visibilityTimeoutMs: 1_000 });
   await rig.time.pass(3_600_000);
   assert.equal(offered(worker).length, 1, "delivering has no deadline");
   await rig.puback(worker, last(worker));
@@ -489,8 +481,7 @@ Deno.test("a connection's end returns its jobs at once, unspent without PUBACK o
   const rig = await QueueRig.open({ maxAttempts: 2 });
   rig.publish("a");
   const worker = rig.worker("w");
-  const other = rig.worker("other");
-  await rig.time.pass(MOMENT);
+  const other = await rig.servedWorker("other");
   const offer = last(worker);
   await rig.cut(worker);
   await rig.time.pass(MOMENT);
@@ -515,10 +506,7 @@ Deno.test("D14.17 a returned job waits its gap, from the answer", async () => {
     { backoff: { kind: "exponential" as const, baseMs: 1_000 }, gaps: [1_000, 2_000, 4_000] },
   ];
   for (const { backoff, gaps } of rows) {
-    const rig = await QueueRig.open({ backoff, maxAttempts: 9 });
-    rig.publish("a");
-    const worker = rig.worker("w");
-    await rig.time.pass(MOMENT);
+    const { rig, worker } = await oneJobOffered({ backoff, maxAttempts: 9 });
     for (const gap of gaps) {
       await rig.time.pass(5_000);
       const before = offered(worker).length;
@@ -539,8 +527,7 @@ Deno.test("D14.17 after a timeout or a lost connection the time held counts", as
     visibilityTimeoutMs: 8_000,
   });
   rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   await rig.puback(worker, last(worker));
   await rig.time.pass(8_000 + 1_999 - MOMENT);
   assert.equal(offered(worker).length, 1);
@@ -560,8 +547,7 @@ Deno.test("a job in backoff is stepped over", async () => {
   const rig = await QueueRig.open({ backoff: { kind: "linear", baseMs: 60_000 } });
   rig.publish("a");
   rig.publish("b");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   await rig.answer(worker, last(worker), "return");
   await rig.answer(worker, last(worker), "ack");
   rig.publish("c");
@@ -574,8 +560,7 @@ Deno.test("a job in backoff is stepped over", async () => {
 Deno.test("the last attempt returned is dead-lettered at once", async () => {
   const rig = await QueueRig.open({ maxAttempts: 2 });
   rig.publish("a", { headers: [["k", "v"]], properties: { contentType: "x" } });
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   const { message } = last(worker);
   await rig.puback(worker, last(worker));
   await rig.time.pass(1_000);
@@ -623,8 +608,7 @@ Deno.test("a dead letter reaches a reader of its channel live, its headers with 
   }, false);
   rig.readDeadLetters.join(reader, undefined, false);
   rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   await rig.answer(worker, last(worker), "return");
   await quiet();
   const moved = last(reader);
@@ -635,10 +619,7 @@ Deno.test("a dead letter reaches a reader of its channel live, its headers with 
 });
 
 Deno.test("a timeout of the last attempt is dead-lettered too", async () => {
-  const rig = await QueueRig.open({ maxAttempts: 1, visibilityTimeoutMs: 1_000 });
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered({ maxAttempts: 1, visibilityTimeoutMs: 1_000 });
   await rig.puback(worker, last(worker));
   await rig.time.pass(1_000);
   assert.equal((await rig.deadLetters()).length, 1);
@@ -710,8 +691,7 @@ Deno.test("a job too old at hand-over is moved, and the worker gets the next", a
   rig.publish("old");
   await rig.time.pass(1_001);
   rig.publish("young");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   assert.deepEqual(offered(worker), ["young"]);
   assert.equal((await rig.deadLetters()).length, 1);
 });
@@ -727,10 +707,7 @@ Deno.test("a job exactly as old as allowed, or without a receipt time, is offere
 });
 
 Deno.test("a job with a worker expires on hand-back, this attempt counted", async () => {
-  const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered({ jobExpiresAfterMs: 1_000 });
   await rig.time.pass(5_000);
   await rig.queue.sweep(rig.time.wall());
   assert.equal((await rig.deadLetters()).length, 0, "out with a worker");
@@ -748,8 +725,7 @@ Deno.test("the publisher's own expiry neither withholds nor ends a job", async (
   rig.publish("a", { properties: { messageExpiry: 1 } });
   await rig.time.pass(5_000);
   await rig.queue.sweep(rig.time.wall());
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   assert.equal(last(worker).expiry, undefined, "run out: no interval is sent");
   assert.equal(labels(last(worker)).get("saguin-expires"), String(START + 1_000));
 });
@@ -761,8 +737,7 @@ Deno.test("after a restart jobs held are available, attempts kept, exhausted one
   rig.publish("a");
   rig.publish("b");
   const worker = rig.worker("w");
-  const other = rig.worker("other");
-  await rig.time.pass(MOMENT);
+  const other = await rig.servedWorker("other");
   await rig.puback(worker, last(worker));
   await rig.puback(other, last(other));
   await rig.answer(worker, last(worker), "return");
@@ -779,8 +754,7 @@ Deno.test("after a restart jobs held are available, attempts kept, exhausted one
   }).rows;
   rows.restore(jobs);
   again.start({ maxAttempts: 2 });
-  const late = again.worker("late");
-  await again.time.pass(MOMENT);
+  const late = await again.servedWorker("late");
   assert.deepEqual(offered(late), ["b"], "an exhausted job is not offered");
   assert.equal(labels(last(late)).get("saguin-attempt"), "2");
   await again.queue.sweep(again.time.wall());
@@ -794,10 +768,7 @@ Deno.test("after a restart jobs held are available, attempts kept, exhausted one
 const refuse = () => Promise.reject(new StorageFailure("failed", "disk"));
 
 Deno.test("a move that fails leaves the job, and is tried again", async () => {
-  const rig = await QueueRig.open({ maxAttempts: 1 });
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered({ maxAttempts: 1 });
   const { store } = rig.queue;
   const rows = (store as unknown as { rows: { deadLetter: unknown } }).rows;
   const deadLetter = rows.deadLetter;
@@ -820,10 +791,7 @@ Deno.test("a move that fails leaves the job, and is tried again", async () => {
 });
 
 Deno.test("an ack that cannot be stored brings the job back instead of losing or blocking it", async () => {
-  const rig = await QueueRig.open();
-  rig.publish("a");
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const { rig, worker } = await oneJobOffered();
   const rows = (rig.queue.store as unknown as { rows: Record<string, unknown> }).rows;
   const { remove, recordAttempt } = rows;
   rows.remove = refuse;
@@ -864,8 +832,7 @@ Deno.test("an expired job that cannot be moved does not keep the queue busy", as
   const rows = (rig.queue.store as unknown as { rows: Record<string, unknown> }).rows;
   const { deadLetter } = rows;
   rows.deadLetter = refuse;
-  const worker = rig.worker("w");
-  await rig.time.pass(MOMENT);
+  const worker = await rig.servedWorker("w");
   assert.equal(rig.log.lines.filter(({ msg }) => msg.startsWith("cannot move jobs")).length, 1);
   rows.deadLetter = deadLetter;
   await rig.time.pass(3_000);
