@@ -13,6 +13,16 @@ async function confirmed(client: AmqpClient, ...publishes: Uint8Array[]): Promis
   for (let tag = 0; tag < publishes.length;) tag = (await client.expect("ack")).delivery;
 }
 
+/** Returns a client that has declared the durable queue `q`, and had these bodies confirmed in it. */
+async function filled(house: AmqpHouse, bodies: readonly string[]): Promise<AmqpClient> {
+  const client = await house.client();
+  await client.declare("q", { durable: true });
+  await confirmed(client, ...bodies.map((body) => amqp.publish(1, "", "q", body, PERSISTENT)));
+  return client;
+}
+
+const numbered = (length: number) => Array.from({ length }, (_, i) => `m${i}`);
+
 async function all(client: AmqpClient, queue: string): Promise<Received[]> {
   const got: Received[] = [];
   for (;;) {
@@ -65,13 +75,7 @@ Deno.test("confirmed persistent messages come back in order, redelivered, byte f
 
 Deno.test("A60 what was acknowledged before a close-ok is gone; what was not is back", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(
-    client,
-    amqp.publish(1, "", "q", "a", PERSISTENT),
-    amqp.publish(1, "", "q", "b", PERSISTENT),
-  );
+  using client = await filled(house, ["a", "b"]);
   const a = await client.get("q");
   await client.get("q");
   await client.send(amqp.ack(1, a.delivery));
@@ -83,12 +87,7 @@ Deno.test("A60 what was acknowledged before a close-ok is gone; what was not is 
 
 Deno.test("T6 an acknowledgement is stored within ack_commit_interval, or before a synchronous reply", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(
-    client,
-    ...["a", "b", "c"].map((body) => amqp.publish(1, "", "q", body, PERSISTENT)),
-  );
+  using client = await filled(house, ["a", "b", "c"]);
   const rows = () =>
     house.rows("SELECT CAST(body AS TEXT) AS body FROM amqp_msg").map(({ body }) => body);
   await client.get("q");
@@ -104,9 +103,7 @@ Deno.test("T6 an acknowledgement is stored within ack_commit_interval, or before
 
 Deno.test("A58 after clean stops, only a message that a consumer has had is redelivered", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(client, ...["a", "b"].map((body) => amqp.publish(1, "", "q", body, PERSISTENT)));
+  using client = await filled(house, ["a", "b"]);
   await client.get("q");
   await house.restart();
   await house.restart();
@@ -116,9 +113,7 @@ Deno.test("A58 after clean stops, only a message that a consumer has had is rede
 
 Deno.test("A58 a garbled stop number is ignored", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(client, ...["a", "b"].map((body) => amqp.publish(1, "", "q", body, PERSISTENT)));
+  using client = await filled(house, ["a", "b"]);
   await client.get("q");
   await house.amqp.markUndelivered();
   house.execute("UPDATE positions SET reader = replace(reader, ' 2 amqp', ' 0 amqp')");
@@ -129,32 +124,18 @@ Deno.test("A58 a garbled stop number is ignored", async () => {
 
 Deno.test("a smaller bound costs nothing that is stored", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(
-    client,
-    ...Array.from({ length: 10 }, (_, i) => amqp.publish(1, "", "q", `m${i}`, PERSISTENT)),
-  );
+  using _client = await filled(house, numbered(10));
   house.configure({ amqp: "max_ready: 4" });
   await house.restart();
   const [line] = house.house.lines("AMQP recovered what is stored").slice(-1);
   assert.deepEqual([line.fields.messages, line.fields.dropped], [10, undefined]);
   using other = await house.client();
-  assert.deepEqual(
-    (await all(other, "q")).map(text),
-    Array.from({ length: 10 }, (_, i) => `m${i}`),
-  );
+  assert.deepEqual((await all(other, "q")).map(text), numbered(10));
 });
 
 Deno.test("positions go on where they were", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(
-    client,
-    amqp.publish(1, "", "q", "a", PERSISTENT),
-    amqp.publish(1, "", "q", "b", PERSISTENT),
-  );
+  using _client = await filled(house, ["a", "b"]);
   await house.restart();
   using other = await house.client();
   await other.declare("r", { durable: true });
@@ -166,13 +147,8 @@ Deno.test("positions go on where they were", async () => {
 
 Deno.test("a long backlog is read back in windows, in order, whatever is out meanwhile", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
   const count = 1_000;
-  await confirmed(
-    client,
-    ...Array.from({ length: count }, (_, i) => amqp.publish(1, "", "q", `m${i}`, PERSISTENT)),
-  );
+  using _client = await filled(house, numbered(count));
   await house.restart();
   using other = await house.client();
   await other.call(amqp.qos(1, 50), "qos-ok");
@@ -183,19 +159,14 @@ Deno.test("a long backlog is read back in windows, in order, whatever is out mea
     seen.push(text(received));
     if (seen.length % 10 === 0) await other.send(amqp.ack(1, received.delivery, true));
   }
-  assert.deepEqual(seen, Array.from({ length: count }, (_, i) => `m${i}`));
+  assert.deepEqual(seen, numbered(count));
   await other.close();
   assert.deepEqual(house.rows("SELECT * FROM amqp_msg"), []);
 });
 
 Deno.test("a stored queue with the name of another's table row survives what it cannot read", async () => {
   await using house = await AmqpHouse.open();
-  using client = await house.client();
-  await client.declare("q", { durable: true });
-  await confirmed(
-    client,
-    ...["a", "b", "c"].map((body) => amqp.publish(1, "", "q", body, PERSISTENT)),
-  );
+  using _client = await filled(house, ["a", "b", "c"]);
   await house.restart();
   house.execute("DELETE FROM amqp_msg WHERE CAST(body AS TEXT) = 'b'");
   using other = await house.client();

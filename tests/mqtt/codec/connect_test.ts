@@ -204,58 +204,30 @@ Deno.test("[MQTT-3.1.2-2] a level above 5 is refused with reason code 0x84", () 
   }
 });
 
+type Rest = (level: Level) => Uint8Array[];
+
+/** A client identifier and a Will, which has properties at level 5. */
+function withWill(...will: Uint8Array[]): Rest {
+  return (level) => [text("c"), level === 5 ? properties() : join(), ...will];
+}
+
 /** Flags and credentials that only MQTT 5 has a code for. */
-const ANSWERED: readonly {
-  name: string;
-  flags: number;
-  rest: (level: Level) => Uint8Array[];
-  code: number;
-}[] = [
-  {
-    name: "[MQTT-3.1.2-3] the reserved connect flag",
-    flags: 0x03,
-    rest: () => [text("c")],
-    code: 0x81,
-  },
-  {
-    name: "[MQTT-3.1.2-12] Will QoS 3",
-    flags: 0x1e,
-    rest: (level) => [text("c"), level === 5 ? properties() : join(), WILL_4],
-    code: 0x81,
-  },
-  {
-    name: "[MQTT-3.1.2-11] a Will QoS without a Will",
-    flags: 0x0a,
-    rest: () => [text("c")],
-    code: 0x81,
-  },
-  {
-    name: "[MQTT-3.1.2-13] Will Retain without a Will",
-    flags: 0x22,
-    rest: () => [text("c")],
-    code: 0x82,
-  },
-  {
-    name: "[MQTT-3.1.3-12] a user name that is not UTF-8",
-    flags: 0x82,
-    rest: () => [text("c"), hex("0002 c328")],
-    code: 0x81,
-  },
-  {
-    name: "[MQTT-1.5.4-2] a user name with U+0000",
-    flags: 0x82,
-    rest: () => [text("c"), text("a\0b")],
-    code: 0x81,
-  },
-  {
-    name: "[MQTT-4.7.3-1] an empty Will topic",
-    flags: 0x06,
-    rest: (level) => [text("c"), level === 5 ? properties() : join(), text(""), text("x")],
-    code: 0x90,
-  },
+const ANSWERED: [name: string, flags: number, code: number, rest: Rest][] = [
+  ["[MQTT-3.1.2-3] the reserved connect flag", 0x03, 0x81, () => [text("c")]],
+  ["[MQTT-3.1.2-12] Will QoS 3", 0x1e, 0x81, withWill(WILL_4)],
+  ["[MQTT-3.1.2-11] a Will QoS without a Will", 0x0a, 0x81, () => [text("c")]],
+  ["[MQTT-3.1.2-13] Will Retain without a Will", 0x22, 0x82, () => [text("c")]],
+  [
+    "[MQTT-3.1.3-12] a user name that is not UTF-8",
+    0x82,
+    0x81,
+    () => [text("c"), hex("0002 c328")],
+  ],
+  ["[MQTT-1.5.4-2] a user name with U+0000", 0x82, 0x81, () => [text("c"), text("a\0b")]],
+  ["[MQTT-4.7.3-1] an empty Will topic", 0x06, 0x90, withWill(text(""), text("x"))],
 ];
 
-for (const { name, flags, rest, code } of ANSWERED) {
+for (const [name, flags, code, rest] of ANSWERED) {
   Deno.test(`${name} is refused by its code, and closed below MQTT 5`, () => {
     const five = faultInConnect(rawConnect(5, flags, ...rest(5)));
     assert.equal(five.code, code);

@@ -58,13 +58,16 @@ function server(algorithm: "ecdsa" | "rsa" = "ecdsa"): Certified {
   return authority.issue({ commonName: "broker", dns: ["localhost"], algorithm });
 }
 
+/** A listener with a certificate of its own, which asks for none. */
+const serverOnly = (place: Place) => tlsKeys(place, "server", server());
+
 /** A listener that asks for certificates of `devices`. */
 function mutual(required = true): (place: Place) => string[] {
   return (place) => {
     const file = `${place.directory}/devices.crt`;
     Deno.writeTextFileSync(file, devices.cert);
     return [
-      ...tlsKeys(place, "server", server()),
+      ...serverOnly(place),
       `client_ca_file: ${file}`,
       ...required ? [] : ["require_certificate: false"],
     ];
@@ -156,8 +159,8 @@ function negotiated(port: number, highest: "TLSv1.2" | "TLSv1.3"): Promise<strin
 
 Deno.test("min_version is the oldest TLS that is accepted", async () => {
   const { broker, port } = await start({
-    usual: (place) => tlsKeys(place, "server", server()),
-    strict: (place) => [...tlsKeys(place, "server", server()), 'min_version: "1.3"'],
+    usual: serverOnly,
+    strict: (place) => [...serverOnly(place), 'min_version: "1.3"'],
   });
   await using _ = broker;
   assert.equal(await negotiated(port("usual"), "TLSv1.2"), "TLSv1.2");
@@ -167,9 +170,7 @@ Deno.test("min_version is the oldest TLS that is accepted", async () => {
 });
 
 Deno.test("without client_ca_file client certificates are not asked for", async () => {
-  const { broker, port } = await start({
-    open: (place) => tlsKeys(place, "server", server()),
-  });
+  const { broker, port } = await start({ open: serverOnly });
   await using _ = broker;
   const foreign = Certified.authority("elsewhere").issue({ commonName: "a\u0007b" });
   using client = await tlsClient(port("open"), { trust: authority, certified: foreign });
@@ -337,7 +338,7 @@ Deno.test("SIGHUP with one bad file changes nothing at any listener", async () =
 });
 
 Deno.test("a client that leaves, or speaks no TLS, in its handshake costs a line and no more", async () => {
-  const { broker, port } = await start({ listener: (place) => tlsKeys(place, "server", server()) });
+  const { broker, port } = await start({ listener: serverOnly });
   await using _ = broker;
   (await tcpConnection(port("listener"))).close();
   await broker.line(/in its TLS handshake" listener=listener /);
@@ -359,10 +360,7 @@ Deno.test("a client that leaves, or speaks no TLS, in its handshake costs a line
 });
 
 Deno.test("connect_timeout runs over the handshake and the CONNECT together", async () => {
-  const { broker, port } = await start(
-    { listener: (place) => tlsKeys(place, "server", server()) },
-    "connect_timeout: 3s",
-  );
+  const { broker, port } = await start({ listener: serverOnly }, "connect_timeout: 3s");
   await using _ = broker;
   const closed: string[] = [];
   const closes = async (what: string, conn: Deno.Conn) => {
@@ -387,7 +385,7 @@ Deno.test("connect_timeout runs over the handshake and the CONNECT together", as
 });
 
 Deno.test("the end of a connection is said in TLS too", async () => {
-  const { broker, port } = await start({ listener: (place) => tlsKeys(place, "server", server()) });
+  const { broker, port } = await start({ listener: serverOnly });
   await using _ = broker;
   const conn = await tlsConnection(port("listener"), { trust: authority });
   const client = WireClient.over(conn);
@@ -403,7 +401,7 @@ Deno.test("the end of a connection is said in TLS too", async () => {
 
 Deno.test("a client that stops reading holds its backlog here, is timed out, and costs no memory", async () => {
   const { broker, port } = await start(
-    { listener: (place) => tlsKeys(place, "server", server()) },
+    { listener: serverOnly },
     "write_timeout: 1s\nburst_bytes: 1MiB",
   );
   await using _ = broker;
@@ -427,10 +425,7 @@ Deno.test("a client that stops reading holds its backlog here, is timed out, and
 });
 
 Deno.test("a client whose publishes wait is not read ahead of, over TLS as over TCP", async () => {
-  const { broker, port } = await start(
-    { listener: (place) => tlsKeys(place, "server", server()) },
-    "publish_rate: 1",
-  );
+  const { broker, port } = await start({ listener: serverOnly }, "publish_rate: 1");
   await using _ = broker;
   using client = await tlsClient(port("listener"), { trust: authority });
   await client.connect({ clientId: "fast" });
@@ -463,26 +458,21 @@ Deno.test("a bad file stops the start before a port opens, naming listener, key 
   const broken = write("broken", good.cert.replace("MI", "AA"));
   const missing = `${place.directory}/missing`;
   const other = write("other.key", server().key);
+  const files = (cert: string, key: string) => [`cert_file: ${cert}`, `key_file: ${key}`];
   const cases: [string[], RegExp][] = [
+    [files(missing, key), /CERT "[^"]*\/missing" cannot be read: No such/],
+    [files(text, key), /CERT "[^"]*\/text" holds no certificate/],
+    [files(broken, key), /CERT "[^"]*" has no readable certificate 1: /],
+    [files(cert, missing), /KEY "[^"]*\/missing" cannot be read: No such/],
+    [files(cert, text), /KEY "[^"]*\/text" holds no private key/],
+    [files(cert, other), /KEY "[^"]*" is not the key of the first cert/],
     [
-      [`cert_file: ${missing}`, `key_file: ${key}`],
-      /CERT "[^"]*\/missing" cannot be read: No such/,
-    ],
-    [[`cert_file: ${text}`, `key_file: ${key}`], /CERT "[^"]*\/text" holds no certificate/],
-    [[`cert_file: ${broken}`, `key_file: ${key}`], /CERT "[^"]*" has no readable certificate 1: /],
-    [
-      [`cert_file: ${cert}`, `key_file: ${missing}`],
-      /KEY "[^"]*\/missing" cannot be read: No such/,
-    ],
-    [[`cert_file: ${cert}`, `key_file: ${text}`], /KEY "[^"]*\/text" holds no private key/],
-    [[`cert_file: ${cert}`, `key_file: ${other}`], /KEY "[^"]*" is not the key of the first cert/],
-    [
-      [`cert_file: ${cert}`, `key_file: ${key}`, `client_ca_file: ${text}`],
+      [...files(cert, key), `client_ca_file: ${text}`],
       /CA "[^"]*\/text" holds no certificate in PEM/,
     ],
     // All of them at once.
     [
-      [`cert_file: ${missing}`, `key_file: ${text}`, `client_ca_file: ${broken}`],
+      [...files(missing, text), `client_ca_file: ${broken}`],
       /CERT "[^"]*" cannot be read(.|\n)*KEY "[^"]*" holds(.|\n)*CA "[^"]*" has no readable/,
     ],
   ];
