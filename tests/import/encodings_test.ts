@@ -30,7 +30,7 @@ for (const [encoding, save] of Object.entries(SAVED)) {
 }
 
 Deno.test("a line of Windows-1252 that happens to be valid UTF-8 is read like the others", async () => {
-  const written = ["Süd", "Fuß–Weg"];
+  const written = ["Süd", "Fuß–Weg", "12 Å²", "«\u00a0café\u00a0»"];
   assert.deepEqual(await notesIn(SAVED["Windows-1252"](csvOf(written))), written);
 });
 

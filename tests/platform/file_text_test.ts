@@ -10,6 +10,7 @@ const TEXTS = [
   "the room: café",
   "tariff 0.31 €, pump – hall",
   "BMP280,Süd\n",
+  "«\u00a0café\u00a0»\n12 Å²\n",
   "der die das und in den ein sie ist mit der für die und der\n".repeat(2),
   `${"# nothing but ASCII\n".repeat(50_000)}ü`,
   "# Größe und Maße\n".repeat(5_000),

@@ -61,9 +61,11 @@ export function exactTextOf(
 /** Returns false if a part of a file that is not in UTF-16 has another encoding than the file. */
 export function fits(bytes: Uint8Array, encoding: FileEncoding): boolean {
   if (encoding === "UTF-8") return isUtf8(bytes);
-  // A pair such as `ß–` is valid UTF-8 by chance, but no text has `Ã¼`.
-  return byteString(bytes).matchAll(/[\xc2-\xc5][\x80-\xff]+|[\x80-\xff]{3,}/g)
-    .every(([run]) => !isUtf8(Buffer.from(run, "latin1")));
+  // `ß–` and the end of `« café »` are valid UTF-8 by chance, but no text has `Ã¼`.
+  const hasUtf8 = (line: string) =>
+    /[\xc2\xc3][\x80-\xbf]/.test(line) ||
+    /[\x80-\xff]{3}/.test(line) && isUtf8(Buffer.from(line, "latin1"));
+  return !byteString(bytes).split("\n").some(hasUtf8);
 }
 
 /**
