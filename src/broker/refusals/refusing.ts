@@ -128,7 +128,7 @@ export function slowedPublisher(log: Log, { clientId, user }: Spender, over: Ove
 
 /** Reports a message that was not refused, but has a control character in one of its strings. */
 export function reportControlCharacters(
-  { counters, clock, log }: Context,
+  { counters, clock, log, refusesControlCharacters }: Context,
   { topic, properties }: Pick<Message, "topic" | "properties">,
   headers: Headers | undefined,
   clientId: string,
@@ -140,9 +140,13 @@ export function reportControlCharacters(
   if (!counters.controlCharacters.add({ topic, part, clientId, user, lastSeen: clock.wall() })) {
     return;
   }
-  log.warn(
-    "a message has a control character, on which many clients disconnect; " +
-      "set broker.mqtt.control_characters: refuse",
-    { topic, in: part, client: clientId, user: user === "" ? undefined : user },
-  );
+  log.warn("a message has a control character, on which many clients disconnect", {
+    topic,
+    in: part,
+    client: clientId,
+    user: user === "" ? undefined : user,
+    remedy: refusesControlCharacters
+      ? "delete the stored message"
+      : "broker.mqtt.control_characters: refuse",
+  });
 }
