@@ -51,6 +51,7 @@ Deno.test("K19 retention deletes a Will's note with its row", async () => {
   for (const route of site.document.ingest.routes) {
     if (route.table === "links") route.retention_period = "1s";
   }
+  site.document.broker.storage.delay_deletions = false;
   await site.reload();
   await until("the note's end", () => notes().length === 0);
 });

@@ -114,7 +114,8 @@ Deno.test("a broker with webhooks", async (t) => {
     const users = { hook: { roles: ["hook"] } };
     const acl = { roles: { all, hook }, users, anonymous: ["all"], wide_filters };
     const files = { users: ["hook"], listener: "allow_anonymous: true", acl: JSON.stringify(acl) };
-    return { bridges, actions: true, ...files };
+    // Some messages try to add a header with a line end.
+    return { bridges, actions: true, mqtt: "control_characters: allow", ...files };
   };
   const site = stack.use(await BridgeSite.start(plan("a", "b"), place));
   const report = (name, wanted) => site.bridge(wanted, name);

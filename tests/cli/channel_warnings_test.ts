@@ -38,7 +38,7 @@ for (const topic of ["#", "sensors/%u/#"]) {
     assert.doesNotMatch(checked, /role other/);
     const reloaded = await hour.reload();
     assert.deepEqual(rulesIn(reloaded), rulesIn(checked));
-    assert.match(reloaded, /WARN.*deleted retained messages.* channel=log/);
+    assert.match(reloaded, /WARN.*will delete data after a wait" subject=retained:log/);
     await assert.rejects(hour.publish(KILN, "sensors/kiln/log", "refused"));
 
     acl(rulesIn(checked));
@@ -83,6 +83,9 @@ for (const provider of ["{}", "{type: memory, snapshot_dir: .}"]) {
     assert.doesNotMatch(await check("1d"), /would delete/);
     await until("the message is a second old", () => Date.now() > published + 1_100);
     assert.match(await check("1s"), /state would delete 1 retained .* retention_period: none/);
-    assert.match(await hour.reload(), /WARN.*past its retention_period" channel=state values=1/);
+    assert.match(
+      await hour.reload(),
+      /WARN.*will delete data after a wait" subject=retained:state/,
+    );
   });
 }

@@ -46,7 +46,7 @@ Deno.test("M47 the broker outlives its working directory, and relative paths kee
   write("secret", "second");
   broker.signal("SIGHUP");
   await broker.prints(/reloaded/);
-  assert.match(broker.output, /msg="reloaded;.* file=\.\.\/etc\/saguin\.yaml /);
+  assert.match(broker.output, /msg="reloaded;.* file=\.\.\/etc\/saguin\.yaml$/m);
   await broker.prints(/msg="log level" from=info to=debug/);
   using client = await WireClient.connected(port, { userName: "anna", password: "second" });
 

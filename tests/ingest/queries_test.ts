@@ -113,7 +113,7 @@ Deno.test("N19 a rollup counts late rows and each row once, over a kill, and out
   assert.equal((await plant.ask("series?every=1d&time_zone=Asia/Kolkata")).source, "readings");
   const expected = plant.sql(figuresSql("site, device", HOUR, "1"));
   await plant.broker.kill();
-  plant.configure({ ingest: readings(`retention_period: 1s, ${HOURLY}`) });
+  plant.configure({ ingest: readings(`retention_period: 1s, ${HOURLY}`), delayDeletions: false });
   await plant.broker.startAgain();
   await until(
     "retention",
@@ -143,7 +143,7 @@ Deno.test("N19 a repeated reading makes no row under unique, and a rollup has a 
   await plant.rolledUp();
   assert.equal(plant.sql("SELECT 1 FROM hourly").length, 2);
   await plant.broker.stop();
-  plant.configure({ ingest: ingest("1d") });
+  plant.configure({ ingest: ingest("1d"), delayDeletions: false });
   await plant.broker.startAgain();
   await plant.broker.line(/retention removed rows.*table=hourly removed=1/);
   assert.deepEqual(plant.sql("SELECT value_count, value_avg FROM hourly"), [{

@@ -56,6 +56,7 @@ Deno.test("a disk that stands still leaves the broker healthy: publishes wait, a
   assert.deepEqual([answer.status, answer.body], [200, '{"status":"ok"}']);
   const bare = await ask(ops.where, "/health", {}, "HEAD");
   assert.deepEqual([bare.status, bare.body], [200, ""]);
+  await client.expectPublish("a");
   gate.open();
   await client.expectPuback(2);
 });

@@ -92,8 +92,7 @@ Deno.test("A77 no job is handed out after SIGTERM, while the stop waits for an A
   });
   await worker.expectPuback(2);
   slow.cut();
-  assert.equal((await worker.next()).type, "disconnect");
-  await worker.close();
+  await worker.expectClose();
   assert.equal((await broker.ended).code, 0);
 
   await broker.startAgain();

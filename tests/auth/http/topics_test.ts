@@ -220,7 +220,9 @@ Deno.test("a back end that decides topics", async (t) => {
         hold[Symbol.dispose]();
       }
       const payloads = await received(client, names.length);
-      assert.deepEqual(retain ? payloads.sort((a, b) => +a - +b) : payloads, names, filter);
+      // Current values come by topic, and a slow scan finds those that followed the SUBACK too.
+      const isState = retain || below.startsWith("state/");
+      assert.deepEqual(isState ? payloads.sort((a, b) => +a - +b) : payloads, names, filter);
     }
   });
 

@@ -173,8 +173,8 @@ for (const [provider, start] of [["sqlite", "floor"], ["memory", "tail"]] as con
       );
       await broker.startAgain();
       await broker.line(/retention removed.*channel=log.*removed=3 /);
-      await broker.line(/retention removed imported records.*client=meter/);
       using after = await kept(broker.port, "meter");
+      await broker.line(/the session resumes at the floor" client=meter channel=log/);
       const topics = [];
       for (let n = 0; n < 3; n++) topics.push((await taken(after)).topic);
       assert.deepEqual(topics.sort(), ["log/3", "log/4", "valve"]);
@@ -186,7 +186,8 @@ for (const [provider, start] of [["sqlite", "floor"], ["memory", "tail"]] as con
 
 Deno.test("S406 a session outlives an import that retention deletes together with later records", async () => {
   using site = siteOn("sqlite");
-  const text = (more: string) => site.text({ channels: `log: {type: append${more}}` });
+  const text = (more: string) =>
+    site.text({ channels: `log: {type: append${more}}`, delayDeletions: false });
   const broker = await BrokerProcess.start(() => text(""), site.place);
   try {
     const before = await kept(broker.port, "meter");

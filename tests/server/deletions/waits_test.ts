@@ -84,7 +84,7 @@ Deno.test("a wait that cannot be stored is a warning, unless its storage has clo
 });
 
 Deno.test("without delay_deletions, the end of another alert does not speak of deleting", async () => {
-  await using server = await InProcessServer.start({});
+  await using server = await InProcessServer.start({ delayDeletions: false });
   const { deletions } = server.broker;
   assert.match(deletions.outcomeOf("delayed_deletion/retained"), /is deleting/);
   assert.equal(deletions.outcomeOf("disk/store"), undefined);
