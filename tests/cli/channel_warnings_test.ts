@@ -42,7 +42,11 @@ for (const topic of ["#", "sensors/%u/#"]) {
     await assert.rejects(hour.publish(KILN, "sensors/kiln/log", "refused"));
 
     acl(rulesIn(checked));
-    assert.doesNotMatch(await hour.type("./saguin --check-config saguin.yaml"), /warning/);
+    // The retained message still waits for its deletion.
+    assert.deepEqual(
+      (await hour.type("./saguin --check-config saguin.yaml")).match(/(?<=^warning: )[^,]*/gm),
+      ["channel log would delete 1 retained message"],
+    );
     assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
     for (const end of ["log", "jobs/a"]) await hour.publish(KILN, `sensors/kiln/${end}`, "1");
     await hour.publish(KILN, "sensors/kiln/state", "", true);

@@ -152,7 +152,11 @@ Deno.test("the manual's ESPHome routes store every state, and no command or log"
 });
 
 Deno.test("the rules of suggested tables", async (t) => {
-  await using site = new SuggestingServer({ channels: "now: {type: latest}\nlog: {type: append}" });
+  await using site = new SuggestingServer({
+    channels: "now: {type: latest}\nlog: {type: append}",
+    // A line end in a topic must stay text too.
+    mqtt: "control_characters: allow",
+  });
   await site.start();
   const rule = rulesOf(t);
 

@@ -244,7 +244,7 @@ Deno.test("a probe fails while publishes have no room, and passes once an ack ha
   await store.probe(16 * 1024);
 });
 
-Deno.test("T1 a file without AMQP has none of its tables, and the version stays 20", async () => {
+Deno.test("T1 a file without AMQP has none of its tables, and they do not change its version", async () => {
   await using house = await openProvider({ amqp: false });
   assert.throws(() => house.provider.amqp(), /without the AMQP tables/);
   const names = () =>
@@ -252,7 +252,7 @@ Deno.test("T1 a file without AMQP has none of its tables, and the version stays 
   assert.deepEqual(names(), []);
   await house.again({ amqp: true });
   assert.ok(names().includes("amqp_msg"));
-  assert.equal(house.rows("PRAGMA user_version")[0].user_version, 22);
+  assert.equal(house.rows("PRAGMA user_version")[0].user_version, 23);
 });
 
 Deno.test("a settlement removes, counts and copies as a whole or not at all", async () => {

@@ -46,7 +46,7 @@ Deno.test("N6 a row keeps topic, receipt in ms, Message ID and document; _id is 
       "json_set(doc,'$._topic',_topic,'$._received_at',_received_at) AS doc FROM \"readings\"",
     ],
   );
-  assert.equal(house.rows("PRAGMA user_version")[0].user_version, 22);
+  assert.equal(house.rows("PRAGMA user_version")[0].user_version, 23);
 });
 
 Deno.test("every kind of payload becomes the document it says", () => {

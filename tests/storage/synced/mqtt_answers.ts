@@ -306,6 +306,11 @@ export const MQTT_ANSWERS: Answer[] = [
       return {
         async ask() {
           await (type === "pubrec" ? publish() : client.pubrel(1));
+          if (site.card.failing) {
+            // A durable client gets no answer at all, so the next packet is that of its ping.
+            await until("the refusal", () => site.broker.context.counters.recentRefusals.total > 0);
+            await client.pingreq();
+          }
           const answer = await client.next();
           return answer.type === type && answer.reasonCode === 0;
         },
