@@ -112,7 +112,7 @@ async function ask({ input }: CommandStreams): Promise<string | { readonly fault
 function readText(path: string): string | undefined {
   const bytes = ifThere(() => readNamedFile(path));
   if (bytes === undefined) return undefined;
-  const text = exactTextOf(bytes, { ignoreBOM: true });
+  const text = exactTextOf(bytes);
   if (text === undefined) throw new Deno.errors.InvalidData(`it ${NOT_TEXT}`);
   return text;
 }

@@ -211,8 +211,11 @@ for (const [encoding, save] of Object.entries(SAVED)) {
       const before = Deno.readTextFileSync(file);
       Deno.writeFileSync(file, save(before));
       assert.equal((await run(command("add", file, "Zoë", SECRET))).code, 0);
-      const after = new TextDecoder().decode(Deno.readFileSync(file));
+      const after = Deno.readTextFileSync(file);
       assert.ok(after.startsWith(`${before}Zoë:`), after);
+      Deno.writeFileSync(file, save(after));
+      assert.equal((await run(command("delete", file, "Jürgen"))).code, 0);
+      assert.equal(Deno.readTextFileSync(file), after.slice(before.length));
     }));
 }
 

@@ -1,9 +1,8 @@
 /** What YAML may and may not hold here, with the place of each finding. */
 import assert from "node:assert/strict";
-import { lookUp } from "../../src/config/defaults/draft.ts";
 import { LARGEST_FILE_BYTES, readDocument } from "../../src/config/yaml/document.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
-import { channels, FILE, findings, LEAST, load } from "./support.ts";
+import { accepted, channels, FILE, findings, LEAST, load } from "./support.ts";
 import { SAVED } from "../support/encodings.ts";
 
 Deno.test("the report is a header, the file, and one bullet a finding by line", () => {
@@ -108,10 +107,14 @@ Deno.test("an empty file is valid", () => {
   }
 });
 
-Deno.test("a document means the same in every encoding", () => {
+Deno.test("a file from Windows means the same in every encoding", () => {
   for (const [encoding, save] of Object.entries(SAVED)) {
-    const document = readDocument(save("unit: € – µg/m³\r\n"), FILE, new Findings());
-    assert.equal(Object(lookUp(document!, "unit")).text, "€ – µg/m³", encoding);
+    const readFile = () => save("values:\r\n- {topic: a, name: € – µg/m³}\r\n");
+    assert.match(
+      JSON.stringify(accepted(load("", {}, { readFile })).values),
+      /€ – µg\/m³/,
+      encoding,
+    );
   }
 });
 

@@ -42,14 +42,11 @@ export function textOf(
  * Returns undefined if the file is damaged, binary, or partly in UTF-8. It is for files that grant
  * rights or are written back, where a garbled name would do harm unnoticed.
  */
-export function exactTextOf(
-  bytes: Uint8Array,
-  options?: { ignoreBOM: boolean },
-): string | undefined {
+export function exactTextOf(bytes: Uint8Array): string | undefined {
   const encoding = encodingOf(bytes);
   let text: string;
   try {
-    text = new TextDecoder(encoding, { ...options, fatal: true }).decode(bytes);
+    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
     return undefined;
   }
