@@ -79,7 +79,7 @@ export const ABBREVIATIONS: Readonly<Record<string, string>> = {
   "Taiwan Standard Time": "CST",
   "Volgograd Standard Time": "MSK",
   "Volgograd Summer Time": "MSD",
-  "West Africa Standard Time": "WAT",
+  "West Africa Time": "WAT",
   "Western European Standard Time": "WET WEZ",
   "Western European Summer Time": "WEST WESZ",
   "Western Indonesia Time": "WIB",

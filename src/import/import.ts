@@ -73,9 +73,10 @@ export class TableImport {
   /** Finds out what the file is, which needs no storage. */
   async examine(flags: ImportFlags): Promise<void> {
     this.#flags = flags;
-    const sample = await this.file.sample();
-    if (sample.length === 0) throw new ImportStopped("it is empty");
+    let sample: string[] = [];
     try {
+      sample = await this.file.sample();
+      if (sample.length === 0) throw new ImportStopped("it is empty");
       await this.#chooseFormat(sample, flags);
     } catch (error) {
       const fault = error instanceof ImportStopped &&

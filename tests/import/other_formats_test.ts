@@ -29,6 +29,7 @@ Deno.test("a workbook, a ZIP archive and JSON are named, with a way to CSV", asy
       ],
       [zip({ mimetype: "application/vnd.oasis.opendocument.spreadsheet" }), /\(ods\)/],
       [Buffer.from("d0cf11e0a1b11ae1".padEnd(1024, "0"), "hex"), /\(xls\)/],
+      [Buffer.from("d0cf11e0a1b11ae1ff0ac3bc".padEnd(1024, "0"), "hex"), /\(xls\)/],
       [Buffer.from('<?xml version="1.0"?>\n<Workbook/>'), /XML or HTML; if it is a workbook/],
       [zip({ "use.csv": `time,temp\n${NOON},1\n` }), /ZIP archive; unpack it/],
       [json([reading]), /is JSON;.*time,topic,temp; jq -r '\.\[\] \| \[\.time, "your\/topic", /],
