@@ -117,7 +117,10 @@ function* ofStats({ channels, groups }: BrokerStats): Iterable<ProblemWarning> {
   }
 }
 
-function ofLoss({ kind, subject, count }: LossCount, amqp: AmqpView | undefined): ProblemWarning {
+function ofLoss(
+  { kind, subject, count, lacksRows }: LossCount,
+  amqp: AmqpView | undefined,
+): ProblemWarning {
   const text = {
     storage: () => `Storage ${subject} has had ${some(count, "error")}`,
     bridge: () => `Bridge ${subject} has dropped ${some(count, "record")}`,
@@ -125,7 +128,8 @@ function ofLoss({ kind, subject, count }: LossCount, amqp: AmqpView | undefined)
     missed: () => `AMQP queue ${amqpName(amqp!, subject)} has missed ${some(count, "message")}`,
     misfit: () => `${some(count, "value")} did not fit table ${subject}`,
   }[kind]();
-  return warning(kind, subject, `${text} in the last hour`);
+  const cause = lacksRows ? ". AMQP messages above limits.max_message_size get no row there" : "";
+  return warning(kind, subject, `${text} in the last hour${cause}`);
 }
 
 function amqpName(amqp: AmqpView, unique: string): string {

@@ -10,6 +10,8 @@ export interface LossCount {
   readonly kind: "storage" | "bridge" | "dropped" | "missed" | "misfit";
   readonly subject: string;
   readonly count: number;
+  /** True if some misfits of the table are whole messages without a row. */
+  readonly lacksRows?: boolean;
 }
 
 export interface LossSources {
@@ -44,7 +46,9 @@ export function* lossCounts(
     if (missed > 0) yield loss("missed", queue, missed);
   }
   for (const table of ingest?.tables ?? []) {
-    yield loss("misfit", table.name, table.report().reduce((sum, { count }) => sum + count, 0));
+    const report = table.report();
+    const misfits = loss("misfit", table.name, report.reduce((sum, { count }) => sum + count, 0));
+    yield { ...misfits, lacksRows: report.some(({ kind }) => kind === "too_large_for_row") };
   }
 }
 

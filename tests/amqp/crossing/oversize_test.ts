@@ -50,6 +50,9 @@ Deno.test("a message too large for a row reaches its queues, and the table's pro
     [{ kind: "too_large_for_row", lost: true, count: 1, topic: "rows/a" }],
   );
   assert.match(misfits[0].fix, /raise broker\.limits\.max_message_size/);
+  await server.time.pass(60_000);
+  const [text] = await server.problems("misfit");
+  assert.match(text, /did not fit table t .* AMQP messages above .* get no row there$/);
   assert.equal(server.log.lines.filter(({ msg }) => /too large for a row/.test(msg)).length, 1);
 });
 
