@@ -179,6 +179,6 @@ export function parseRights<T>(kind: NoteKind<T>, stored: StoredValueText, provi
   if (note !== undefined) return note;
   throw new Error(
     `storage provider ${provider} holds a damaged user in ${kind.store}, under ${stored.topic}; ` +
-      "restore a backup",
+      "restore a backup, or run saguin --salvage and add that user again",
   );
 }
