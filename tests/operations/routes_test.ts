@@ -340,7 +340,7 @@ Deno.test("position-lost: a reader that comes back to a floor above its position
   const floor = 9;
   await until("retention", () => house.broker.channels[0].store.floor() === floor);
   const { client, present } = await house.connect({ clientId: "r", ...DURABLE });
-  assert.equal(present, false);
+  assert.equal(present, true);
   const body = await ops.json("position-lost");
   assert.deepEqual(body, {
     readers: [{
