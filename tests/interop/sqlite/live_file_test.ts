@@ -29,7 +29,7 @@ Deno.test("sqlite3 reads the running file, what is not checkpointed included", (
           "SELECT group_concat(offset || ':' || CAST(payload AS TEXT), ' ') FROM records; PRAGMA user_version",
         );
         const stored = Array.from({ length: i }, (_, j) => `${j + 1}:p${j + 1}`).join(" ");
-        assert.equal(rows, `${stored}\n22`);
+        assert.equal(rows, `${stored}\n23`);
       }
       await sqlite3(file, `VACUUM INTO '${dir}/copy.db'`);
       assert.equal(await sqlite3(`${dir}/copy.db`, "SELECT next FROM channels"), "4");
