@@ -13,7 +13,7 @@ import type { PublishRequest } from "./publishing/pipeline.ts";
 import type { ReasonCode, Refusal } from "./refusals/reason.ts";
 import type { ClientLink } from "./session/link.ts";
 import type { Session } from "./session/session.ts";
-import type { FilterRequest, SubscribeRequest } from "./subscribing/subscribe.ts";
+import { beginsAtEnd, type FilterRequest, type SubscribeRequest } from "./subscribing/subscribe.ts";
 
 interface Parts
   extends Pick<LifecycleDependencies, "access" | "routes" | "subscriptions" | "wills"> {
@@ -102,7 +102,9 @@ export class ClientRequests {
   ): Promise<void> {
     const { subscriptions, direct } = this.parts;
     // A restart would owe the new subscription an older message that entered the log after it.
-    const storeOlder = () => session.durable ? direct.waiting.flush() : undefined;
+    // A repeated one must not wait for that write, which may stand behind a slow disk.
+    const storeOlder = () =>
+      session.durable && beginsAtEnd(session, requests) ? direct.waiting.flush() : undefined;
     const subscribe = () => subscriptions.subscribe(session, requests, between, storeOlder);
     return this.#changing(session, () => storeOlder()?.then(subscribe) ?? subscribe());
   }

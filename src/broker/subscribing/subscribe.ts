@@ -75,6 +75,20 @@ function tallyOf({ subscriptions, slices }: Session): FilterTally {
   return { granted: new Map(), held: subscriptions.size, slices };
 }
 
+function keepsOffset(replaced: StoredSubscription | undefined, qos: number): boolean {
+  return replaced !== undefined && (replaced.qos > 0 || qos === 0);
+}
+
+/** Returns true if one of the requests' subscriptions may begin at the end of the broadcast log. */
+export function beginsAtEnd(
+  { subscriptions }: Session,
+  requests: readonly SubscribeRequest[],
+): boolean {
+  return requests.some(({ filters }) =>
+    filters.some(({ filter, qos }) => !keepsOffset(subscriptions.get(filter), qos))
+  );
+}
+
 function isGranted(outcome: Grantable | Refusal): outcome is Grantable {
   return !("reason" in outcome);
 }
@@ -365,9 +379,7 @@ export class Subscriptions {
    * and keeps the offset so that it needs no write.
    */
   #owedFrom(replaced: StoredSubscription | undefined, qos: number): Offset {
-    return replaced !== undefined && (replaced.qos > 0 || qos === 0)
-      ? replaced.logOffset
-      : this.broadcastLog.store.next();
+    return keepsOffset(replaced, qos) ? replaced!.logOffset : this.broadcastLog.store.next();
   }
 
   // ---------------------------------------------------------------------------------- unsubscribe

@@ -131,6 +131,18 @@ const atQos0 = (prefix: string): Action => async (scene, id) => {
   };
 };
 
+const toSessions = (oneIsAbsent: boolean): Action => async (scene, id) => {
+  const reader = (name: string) => listener(scene, `plain/${id}`, 1, `${name}-${id}`, DURABLE);
+  if (oneIsAbsent) await left(await reader("absent"));
+  const client = await reader("reader");
+  const publish = await stores("plain", 1)(scene, id);
+  return async () => {
+    if (await publish()) return "refused";
+    await client.pingreq();
+    if ((await client.next()).type !== "publish") return "lost";
+  };
+};
+
 const stores =
   (prefix: string, qos: number, version: Version = "5"): Action => async (scene, id) => {
     const client = await mqtt(scene, id, {}, version);
@@ -262,15 +274,8 @@ export const ACTIONS: Record<string, Action[]> = {
   "Publish at QoS 1 to a bridge": [bridged(1)],
   "Publish at QoS 0 to a table": [atQos0("meter"), atQos0("up")],
   "Publish at QoS 0 to a channel": [atQos0("events"), atQos0("state"), atQos0("status")],
-  "Publish at QoS 1 to durable sessions": [async (scene, id) => {
-    const client = await listener(scene, `plain/${id}`, 1, `reader-${id}`, DURABLE);
-    const publish = await stores("plain", 1)(scene, id);
-    return async () => {
-      if (await publish()) return "refused";
-      await client.pingreq();
-      if ((await client.next()).type !== "publish") return "lost";
-    };
-  }],
+  "Publish at QoS 1 to durable sessions": [toSessions(true)],
+  "Publish at QoS 1 to connected ones": [toSessions(false)],
   "Publish at QoS 1 what is stored": [
     ...["events", "state", "jobs", "meter", "status", "up"].map((prefix) => stores(prefix, 1)),
     stores("events", 1, "3.1.1"),

@@ -59,7 +59,6 @@ async function runColumn(
   await using site = await FullSite.start({
     ...storage,
     options: {
-      mqtt: "wait_for_storage: true",
       alerts: "rules: {leak: {table: meter, value: payload, equals: wet}}",
       ...storage.options,
     },
