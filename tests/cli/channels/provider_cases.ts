@@ -84,7 +84,9 @@ export async function roundTrips(provider: ProviderChoice): Promise<void> {
         }));
         const through = async (content: string) => {
           const name = `c${runs++}`;
-          site.configure(`${name}: {type: ${isLetters ? "queue" : kind}, filter: t/#}`);
+          site.configure(`${name}: {type: ${isLetters ? "queue" : kind}, filter: t/#}`, {
+            mqtt: "control_characters: allow",
+          });
           await site.imports(isLetters ? `${name}__dlq` : name, content);
           return await site.exports(isLetters ? `${name}__dlq` : name);
         };
