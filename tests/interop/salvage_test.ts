@@ -42,9 +42,9 @@ function items(path: string, where: Record<string, string> = {}): Set<string> {
   const tables = column("SELECT name FROM sqlite_schema WHERE type = 'table'");
   return new Set(
     tables.filter((table) => !DERIVED.test(table)).flatMap((table) => {
-      // A salvage adds the columns for checksums to the tables of an older release.
+      // A salvage adds these columns to the tables of an older schema.
       const cells = column(`SELECT name FROM pragma_table_info('${table}')`)
-        .filter((name) => !/checksum|offset_copy/.test(name))
+        .filter((name) => !/checksum|offset_copy|filter_progress/.test(name))
         .map((name) => `typeof("${name}") || hex("${name}")`);
       return column(
         `SELECT concat_ws('|', '${table.replace("_salvaged", "")}', ${cells}) AS name ` +

@@ -1,5 +1,5 @@
 /**
- * What `replay_added_filters` promises: a filter that is added in a reader's first 30 seconds begins
+ * A filter that is added in a reader's first 30 seconds begins
  * where the reader began. Near the end of that time, and after a lost answer, the broker may do either.
  */
 import type { Beginning } from "./facts.ts";

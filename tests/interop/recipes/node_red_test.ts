@@ -1,5 +1,4 @@
 /** What the inputs of a real Node-RED pass on over MQTT 5. One process holds all connections. */
-import { TEMPLATE } from "../../../src/cli/init_template.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { published, publishedTwice } from "../../support/clients.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -61,7 +60,6 @@ function passedOn(nodeRed: Program, round: string, connections = CONNECTIONS): P
 Deno.test("06 9.20 Node-RED on MQTT 5 gets everything at overlapping and edited inputs, also after a kill", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {
-      mqtt: /single_identifier_for: .*/.exec(TEMPLATE)![0],
       channels: "log: {type: append, filter: log/#}\nstate: {type: latest, filter: state/#}",
     })
   );

@@ -171,9 +171,9 @@ Deno.test("the page and event streams work below a path of nginx", async () => {
   await browser.go(`${origin}/alone`);
   await browser.click("nav a[href='#topics']");
   await browser.until("main", "hall/lux");
-  // Earlier releases stored pins without the path.
+  // Each path of an origin has its own pins.
   await browser.evaluate(
-    `localStorage.pins = "#topics?topic=hall%2Flux&field=payload&source=channel"`,
+    `localStorage["pins/bare"] = "#topics?topic=hall%2Flux&field=payload&source=channel"`,
   );
   await browser.go(`${origin}/bare`);
   await browser.until(".pin .reading", "215");
