@@ -35,17 +35,26 @@ const SERVERS = [
 
 /** Answers PostgreSQL's request for TLS, and then passes the connection on. */
 async function postgresqlBefore(server) {
-  const front = createServer((socket) =>
+  const sockets = [];
+  const front = createServer((socket) => {
+    sockets.push(socket);
     socket.on("error", () => {}).once("data", () => {
+      const back = connect(server.port, "127.0.0.1").on("error", () => socket.destroy());
+      sockets.push(back);
       socket.write("S");
-      socket.pipe(connect(server.port, "127.0.0.1")).on("error", () => socket.destroy()).pipe(
-        socket,
-      );
-    })
-  );
+      socket.pipe(back).pipe(socket);
+    });
+  });
   const port = freePort();
   await once(front.listen(port, "127.0.0.1"), "listening");
-  return { port, [Symbol.asyncDispose]: () => once(front.close(), "close") };
+  return {
+    port,
+    [Symbol.dispose]() {
+      // A socket whose other side has gone may have unread bytes, and then never sees its end.
+      for (const socket of sockets) socket.destroy();
+      front.close();
+    },
+  };
 }
 
 for (const [name, { cert, key }, reason] of SERVERS) {
@@ -85,7 +94,7 @@ for (const [name, { cert, key }, reason] of SERVERS) {
 
   Deno.test(`PostgreSQL's client refuses ${name}`, async () => {
     await using server = await opensslServer(cert, key);
-    await using front = await postgresqlBefore(server);
+    using front = await postgresqlBefore(server);
     const place = temporaryPlace();
     using _ = { [Symbol.dispose]: () => Deno.removeSync(place.directory, { recursive: true }) };
     const query = `sslmode=verify-full&sslrootcert=${write(place, "ca", ROOTS)}`;
