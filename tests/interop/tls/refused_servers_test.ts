@@ -1,7 +1,7 @@
 /** Each kind of outgoing connection refuses these servers, and says why. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { connect, createServer } from "node:net";
+import { createServer } from "node:net";
+import { listening, relay } from "../../bridge/peers.ts";
 import {
   BrokerProcess,
   configurationText,
@@ -10,7 +10,6 @@ import {
 } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
 import { encodeConnect, encodePublish, join } from "../../support/mqtt_bytes.ts";
-import { freePort } from "../../support/ports.ts";
 import { write } from "../../support/tls_listeners.ts";
 import { LOOSE_ENCODINGS, opensslServer, withOtherSecret } from "./openssl_peer.ts";
 
@@ -34,27 +33,13 @@ const SERVERS = [
 ];
 
 /** Answers PostgreSQL's request for TLS, and then passes the connection on. */
-async function postgresqlBefore(server) {
-  const sockets = [];
-  const front = createServer((socket) => {
-    sockets.push(socket);
+function postgresqlBefore(server) {
+  return listening(createServer((socket) =>
     socket.on("error", () => {}).once("data", () => {
-      const back = connect(server.port, "127.0.0.1").on("error", () => socket.destroy());
-      sockets.push(back);
       socket.write("S");
-      socket.pipe(back).pipe(socket);
-    });
-  });
-  const port = freePort();
-  await once(front.listen(port, "127.0.0.1"), "listening");
-  return {
-    port,
-    [Symbol.dispose]() {
-      // A socket whose other side has gone may have unread bytes, and then never sees its end.
-      for (const socket of sockets) socket.destroy();
-      front.close();
-    },
-  };
+      relay(socket, server.port);
+    })
+  ));
 }
 
 for (const [name, { cert, key }, reason] of SERVERS) {
@@ -94,7 +79,7 @@ for (const [name, { cert, key }, reason] of SERVERS) {
 
   Deno.test(`PostgreSQL's client refuses ${name}`, async () => {
     await using server = await opensslServer(cert, key);
-    using front = await postgresqlBefore(server);
+    using front = postgresqlBefore(server);
     const place = temporaryPlace();
     using _ = { [Symbol.dispose]: () => Deno.removeSync(place.directory, { recursive: true }) };
     const query = `sslmode=verify-full&sslrootcert=${write(place, "ca", ROOTS)}`;
