@@ -45,7 +45,6 @@ Deno.test("the start says what it found and how it acknowledges; metrics say wha
   const operations = freePort();
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {
-      acknowledge: "synced",
       broker: [
         "amqp:",
         "  listen:",

@@ -77,14 +77,14 @@ Deno.test("a provider that stores nothing is warned of if it has more than a pla
   const spare = (keys: string) => folder.check(providers(`a: {}, b: {${keys}}`, "default: a, "));
   assert.equal(await spare(""), "");
   assert.equal(await spare("type: sqlite, file_path: b.db"), "");
-  assert.equal(await spare("acknowledge: committed, read_connections: 2"), "");
+  assert.equal(await spare("acknowledge: synced, read_connections: 2"), "");
   assert.equal(
     await spare("url: 'postgresql://a@127.0.0.1/a', acknowledge: synced, lease: 5s"),
     "",
   );
   assert.match(await spare("url: 'postgresql://a@127.0.0.1/a', lease: 9s"), /nothing.*\(lease\)/);
   for (
-    const key of ["acknowledge: synced", "backup_dir: b", "max_bytes: 1GiB", "page_size: 4096"]
+    const key of ["acknowledge: committed", "backup_dir: b", "max_bytes: 1GiB", "page_size: 4096"]
   ) {
     assert.match(await spare(key), new RegExp(`b stores nothing.*\\(${key.split(":")[0]}\\).* a,`));
   }
@@ -100,7 +100,7 @@ Deno.test("the start and the page warn too, until the new provider has data", as
   await retain();
   const text = Deno.readTextFileSync(broker.configurationPath)
     .replace("providers: {", "default: new, $&new: {}, ")
-    .replace("type: sqlite", "acknowledge: synced");
+    .replace("type: sqlite", "acknowledge: committed");
   broker.configure(() => text);
   const empty = new RegExp(`provider new starts empty, while the data in ${broker.database} lies`);
   assert.match(await warnings(broker.configurationPath), empty);

@@ -63,7 +63,7 @@ Deno.test("the least configuration has every default of the table", () => {
           backupCheck: "full",
           backupFiles: undefined,
           backupMayFail: undefined,
-          acknowledge: "committed",
+          acknowledge: "synced",
           publishCommit: { kind: "collecting" },
           readConnections: 2,
           flushIntervalMs: 150,
@@ -305,9 +305,9 @@ Deno.test("a refused interval says nothing more about the count", () => {
 
 Deno.test("acknowledge, reads and flushes reach the provider", () => {
   const provider = sqlite(
-    disk("acknowledge: synced, read_connections: 0, flush_interval: 1s, max_bytes: 8GiB"),
+    disk("acknowledge: committed, read_connections: 0, flush_interval: 1s, max_bytes: 8GiB"),
   );
-  assert.equal(provider.acknowledge, "synced");
+  assert.equal(provider.acknowledge, "committed");
   assert.equal(provider.readConnections, 0);
   assert.equal(provider.flushIntervalMs, 1_000);
   assert.equal(provider.maxBytes, 8 * 1024 ** 3);

@@ -19,7 +19,7 @@ Deno.test("the warning of a former webhook leads to its drop, though no bridge i
   await server.publish(["a/1", "1"], ["a/2", "2"]);
   server.configure({ more: "" });
   await server.restart();
-  await server.reload({ acknowledge: "synced" });
+  await server.reload({ acknowledge: "committed" });
   await using browser = Browser.start();
   Deno.mkdirSync(SHOTS, { recursive: true });
   const url = `http://127.0.0.1:${server.operationsPort}/`;

@@ -231,7 +231,7 @@ Deno.test("each kind of harmful block is found", async () => {
   for (
     const [text, fault] of [
       ["storage: {providers: {shared: {file_path: shared.db}}}", /starts empty.*leaves behind/],
-      ["storage: {providers: {disk: {}, card: {acknowledge: synced}}}", /stores nothing/],
+      ["storage: {providers: {disk: {}, card: {acknowledge: committed}}}", /stores nothing/],
       ["mqtt: {listen: {tcp: {address: '127.0.0.1:1883'}}}", /closes/],
       ["mqtt: {password_file: other.passwd}", /locks out/],
       ["mqtt: {allow_anonymous: true}", /grants unsaid: clients without a login, from everywhere/],

@@ -20,7 +20,7 @@ Deno.test("a setting that waits for a restart is a problem at once, and an alert
   assert.deepEqual(await ownAlerts(server, KIND), {});
   // Neither a failed reload nor a further change begins the hour again.
   assert.ok(!await server.reload({ limits: "max_connections: many" }));
-  assert.ok(await server.reload({ limits: "max_connections: 8", acknowledge: "synced" }));
+  assert.ok(await server.reload({ limits: "max_connections: 8", acknowledge: "committed" }));
   await server.time.leap(MINUTE);
   const { process } = await ownAlerts(server, KIND);
   for (const key of [/max_connections/, /store\.acknowledge/]) assert.match(process, key);

@@ -35,7 +35,7 @@ function checkUsers(settings: Settings, findings: Findings): void {
     if (provider.text("acknowledge") !== "committed") return;
     refuse(
       "has acknowledge: committed, so a crash of the server could bring back a removed user; " +
-        "write acknowledge: synced, or name another provider in broker.auth.users.storage",
+        "remove that key, or name another provider in broker.auth.users.storage",
     );
   }
 }

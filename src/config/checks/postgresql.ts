@@ -37,7 +37,10 @@ export function checkPostgresql(
       findings.add(place, path, says, text);
     };
     if (provider.text("type") === "sqlite" && provider.text("acknowledge") === "replicated") {
-      refuse("acknowledge", "needs a provider of type postgresql; write committed or synced");
+      refuse(
+        "acknowledge",
+        "needs a provider of type postgresql; remove the key, or write committed",
+      );
     }
     const url = readUrl(String(provider.value("url")));
     if (typeof url === "string" || provider.refused("schema")) continue;

@@ -6,7 +6,6 @@ import { providersInUse } from "../../config/providers_in_use.ts";
 import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import type { Block } from "../../config/settings.ts";
-import { defaultAcknowledge } from "../../config/table/storage.ts";
 import { hasStartLink } from "../../operations/start_link.ts";
 import type { LogFields } from "../../platform/log/log.ts";
 import type { Problem } from "../../platform/problem.ts";
@@ -79,10 +78,7 @@ function ofUnusedProviders({ configuration, settings }: ConfigurationPair): Sett
 
 /** A key that repeats its default asks for nothing. The small page size is written by the defaults. */
 function chosenKeys(provider: Block): string[] {
-  const defaults: Record<string, string> = {
-    acknowledge: defaultAcknowledge(provider.value("type")),
-    page_size: GATEWAY_PAGE_SIZE,
-  };
+  const defaults: Record<string, string> = { page_size: GATEWAY_PAGE_SIZE };
   return [...provider.settings].filter(([name, { key, written, text }]) =>
     written && text !== (defaults[name] ?? key.default)
   ).map(([name]) => name);
