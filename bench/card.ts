@@ -6,13 +6,11 @@
  * writes the newest value of each topic with the readings.
  *
  * Retention deletes a tenth of a table at a time, so one sweep is measured apart and divided by its
- * rows. Both parts end with a checkpoint, which a real house makes less often. Flushes are counted
- * with strace, if it is installed.
+ * rows. Both parts end with a checkpoint, which a real house makes less often.
  *
  *     deno run -A bench/card.ts --seconds 120
  */
 import { randomBytes } from "node:crypto";
-import { existsSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { parseArgs } from "node:util";
 import {
@@ -25,6 +23,7 @@ import { freePort } from "../tests/support/ports.ts";
 import { Random } from "../tests/support/random.ts";
 import { sleep, until } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";
+import { FlushTrace } from "./support/flushes.ts";
 import { table, whole, writtenBytes } from "./support/measure.ts";
 
 const { values } = parseArgs({
@@ -149,17 +148,13 @@ function plainSqlite(file: string, mixed: boolean) {
   return { stored: stored / readings.length, swept: swept / expired, flushes: 60 / waitSeconds };
 }
 
-const hasStrace = Deno.env.get("PATH")!.split(":").some((folder) => existsSync(`${folder}/strace`));
-
 async function saguin(file: string, wait: string, mixed: boolean) {
   const place = copyOf(file);
-  const trace = `${place.directory}/flushes`;
-  const strace = ["strace", "-Dfqq", "--seccomp-bpf", "-e", "trace=fsync,fdatasync", "-o", trace];
-  const flushes = () => hasStrace ? Deno.readTextFileSync(trace).split("sync(").length : NaN;
+  using trace = new FlushTrace();
   await using broker = await BrokerProcess.start(
     configuration(`retention_period: ${RETENTION_SECONDS}s, qos0_commit_interval: ${wait}`, wait),
     place,
-    () => [...hasStrace ? strace : [], executable()],
+    () => [...trace.prefix, executable()],
   );
   using database = new DatabaseSync(place.database, { timeout: SLOW_MS });
   const sweep = await broker.line(/retention removed rows.* table=zigbee /, SLOW_MS);
@@ -167,7 +162,7 @@ async function saguin(file: string, wait: string, mixed: boolean) {
   using client = await WireClient.connected(broker.port);
   await sleep(500);
 
-  const before = { bytes: writtenBytes(broker.pid), flushes: flushes(), at: performance.now() };
+  const before = { bytes: writtenBytes(broker.pid), flushes: trace.count, at: performance.now() };
   for (const [i, { device, doc }] of readings.entries()) {
     await sleep(Math.max(0, before.at + i * 1_000 / RATE - performance.now()));
     await client.publish({ topic: `zigbee2mqtt/${device}`, payload: JSON.stringify(doc), qos: 0 });
@@ -182,7 +177,7 @@ async function saguin(file: string, wait: string, mixed: boolean) {
   return {
     stored: stored / readings.length,
     swept: swept / Number(/removed=(\d+)/.exec(sweep)![1]),
-    flushes: (flushes() - before.flushes) * 60 / seconds,
+    flushes: (trace.count - before.flushes) * 60 / seconds,
   };
 }
 
@@ -208,7 +203,7 @@ async function house(file: string, mixed: boolean): Promise<string> {
       name,
       ...[stored, swept, stored + swept].map(whole),
       ((stored + swept) / (floor.stored + floor.swept)).toFixed(2),
-      Number.isNaN(flushes) ? "-" : flushes.toFixed(1),
+      flushes.toFixed(1),
     ]),
   );
 }

@@ -9,6 +9,7 @@ import { parseArgs } from "node:util";
 import { BrokerProcess, configurationText, executable } from "../tests/support/broker_process.ts";
 import type { ConnectOptions } from "../tests/support/mqtt_bytes.ts";
 import { WireClient } from "../tests/support/wire.ts";
+import { FlushTrace } from "./support/flushes.ts";
 import { alternating, median, table, whole } from "./support/measure.ts";
 
 const { values } = parseArgs({
@@ -22,10 +23,8 @@ const { values } = parseArgs({
 const [ROUNDS, DEVICES, BACKLOG] = values.smoke ? [1, 2, 2] : [Number(values.rounds), 200, 100];
 const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
-const delay = `inject=fdatasync:delay_enter=${1_000 * Number(values["flush-ms"])}`;
-const SLOW_CARD = values["flush-ms"] === "0"
-  ? []
-  : ["strace", "-DfqZ", "--seccomp-bpf", "-e", "trace=fdatasync", "-e", delay];
+using trace = new FlushTrace(Number(values["flush-ms"]));
+const SLOW_CARD = values["flush-ms"] === "0" ? [] : trace.prefix;
 
 async function subscribed(port: number, options: ConnectOptions, filter: string, qos: number) {
   const client = await WireClient.connected(port, options);

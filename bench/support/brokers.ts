@@ -35,15 +35,25 @@ export interface Contender {
   start(): Promise<Running>;
 }
 
+/** An executable, or the words of a command that ends with one. */
+type Command = string | readonly string[];
+
 export const APPEND = "bench:\n  type: append";
 /** Some benches open many connections, as fast as they can. */
 const EASY_LIMITS = "max_connect_rate: none\nmax_connections: 20000";
 
 /** Saguin as a contender: this clone's executable or another, with `config` of a configuration. */
-export function saguin(name: string, config: BrokerOptions, executable?: string) {
+export function saguin(name: string, config: BrokerOptions, executable?: Command) {
   const text = (place: Place) =>
     configurationText(place, { logLevel: "warn", limits: EASY_LIMITS, ...config });
   return configured(name, text, executable);
+}
+
+interface PlainOptions
+  extends Pick<BrokerOptions, "channels" | "ingest" | "providerKeys" | "alerts"> {
+  readonly session?: string;
+  readonly bridges?: string;
+  readonly amqpPort?: number;
 }
 
 /**
@@ -52,10 +62,8 @@ export function saguin(name: string, config: BrokerOptions, executable?: string)
  */
 export function plainSaguin(
   name: string,
-  { channels, ingest, providerKeys, session, alerts, bridges }:
-    & Pick<BrokerOptions, "channels" | "ingest" | "providerKeys">
-    & { readonly session?: string; readonly alerts?: string; readonly bridges?: string },
-  executable?: string,
+  { channels, ingest, providerKeys, session, alerts, bridges, amqpPort }: PlainOptions,
+  executable?: Command,
 ) {
   const listen = (port: number) => `{listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
   const block = (key: string, lines?: string) =>
@@ -65,6 +73,7 @@ export function plainSaguin(
       "broker:",
       `  mqtt: ${listen(port)}`,
       `  operations: ${listen(freePort())}`,
+      ...amqpPort === undefined ? [] : [`  amqp: ${listen(amqpPort)}`],
       ...providerKeys === undefined ? [] : [`  storage: {providers: {disk: {${providerKeys}}}}`],
       ...session === undefined ? [] : [`  session: {${session}}`],
       ...block("channels", channels),
@@ -75,11 +84,11 @@ export function plainSaguin(
   return configured(name, text, executable);
 }
 
-export function configured(name: string, text: (place: Place) => string, executable?: string) {
+export function configured(name: string, text: (place: Place) => string, executable?: Command) {
   return {
     name,
     async start() {
-      const command = executable === undefined ? undefined : () => [executable];
+      const command = executable === undefined ? undefined : () => [executable].flat();
       const broker = await BrokerProcess.start(text, undefined, command);
       return {
         name,

@@ -10,15 +10,18 @@ export interface Subscriber {
   readonly delayMs?: number;
   /** Like paho, it writes each acknowledgement alone, on a socket without `TCP_NODELAY`. */
   readonly nagle?: true;
+  /** Its session ends with its connection, so the broker stores nothing for it. */
+  readonly isClean?: boolean;
 }
 
-/** Connects the durable session `app`, which takes all below `site/` at QoS 1. */
+/** Connects the session `app`, which takes all below `site/` at QoS 1. */
 export async function subscribe(
   port: number,
-  { delayMs, nagle }: Subscriber,
+  { delayMs, nagle, isClean }: Subscriber,
   received = () => {},
 ): Promise<BenchClient> {
-  const client = await BenchClient.open(port, { level: 4, clientId: "app", expiry: 1, nagle });
+  const expiry = isClean ? 0 : 1;
+  const client = await BenchClient.open(port, { level: 4, clientId: "app", expiry, nagle });
   let subscribed = false;
   const due: number[][] = [];
   const acknowledge = async (packets: number[][]) => {
