@@ -1,6 +1,6 @@
 import { errorText } from "../../platform/log/log.ts";
 import { retryLater } from "../../platform/async/retry.ts";
-import type { SessionStore, StoredWill } from "../../storage/contract.ts";
+import { failureOfWrite, type SessionStore, type StoredWill } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
 import type { SessionTeardown } from "./teardown.ts";
@@ -26,6 +26,8 @@ export type DisconnectCause =
  */
 export class Disconnects {
   readonly #unwritten = new Set<Session>();
+  /** The connections whose DISCONNECT has discarded a Will. */
+  readonly #discardedWill = new WeakSet<ClientLink>();
   #stopping = false;
 
   constructor(
@@ -44,6 +46,7 @@ export class Disconnects {
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
+      if (session.will.armed !== undefined) this.#discardedWill.add(link);
       this.deps.wills.discard(session);
     }
   }
@@ -51,10 +54,25 @@ export class Disconnects {
   /**
    * Handles the end of the connection `link`, and resolves when the changes to the session are
    * stored. Does nothing if `link` is no longer the session's connection.
+   *
+   * The close of the socket is the only answer to a DISCONNECT. So with `acknowledge: synced`, this
+   * also waits for the flush if the packet has removed a stored Will or changed a stored expiry.
    */
   async disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
     if (session.link !== link) return;
     this.announced(session, link, how);
+    const { expiry, stored, willStored } = session.lifetime;
+    await this.#leave(session, how);
+    const changed = this.#discardedWill.has(link) || session.lifetime.expiry !== expiry;
+    if (!changed || !(stored || willStored)) return;
+    const { flushes } = this.store;
+    flushes?.wrote(session);
+    const flushed = flushes?.of(session);
+    // The provider logs and counts a failure, and a DISCONNECT cannot be refused.
+    if (flushed !== undefined) await failureOfWrite(flushed);
+  }
+
+  async #leave(session: Session, how: DisconnectCause): Promise<void> {
     this.detach(session, how.kind === "lost");
     const { wills } = this.deps;
     if (how.kind === "clean" && how.expiry !== undefined && session.durable) {

@@ -220,7 +220,8 @@ export const ACTIONS: Record<string, Action[]> = {
   ],
   "Connect with a Will": [withWill("new"), withWill("leaves"), withWill("is taken over")],
   "Begin a durable session": [begins("5"), begins("3.1.1")],
-  "Resume a durable session": [resumes("3.1.1"), resumes("5", { topic: "gone", payload: "1" })],
+  "Resume a durable session": [resumes("3.1.1"), resumes("5")],
+  "Resume it with a Will": [resumes("5", { topic: "gone", payload: "1" })],
   "Subscribe in a clean session": [
     readsValue("status", 600),
     readsValue("state"),

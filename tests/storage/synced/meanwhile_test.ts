@@ -9,7 +9,7 @@ const REPLACING = { ...DURABLE, cleanStart: true };
 
 for (const filter of ["plain/#", CREW]) {
   Deno.test(`X37 a restart does not owe ${filter} what was published before its SUBACK`, async () => {
-    await using site = await CardSite.start({ acknowledge: "synced" });
+    await using site = await CardSite.start();
     await (await site.client("archive", "plain/#")).disconnect();
     const pump = await site.client("pump");
     const { flushes } = site.card;
@@ -33,7 +33,7 @@ async function crew(site: CardSite, size: number) {
 }
 
 Deno.test("X39 the members of a shared subscription join and leave without waiting for each other", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   const [staying, leaving] = await crew(site, 3);
   await staying.disconnect();
   const joining = [await site.client("new0"), await site.client("new1")];
@@ -55,7 +55,7 @@ Deno.test("X39 the members of a shared subscription join and leave without waiti
 });
 
 Deno.test("X37 a shared subscription ends when its last members are replaced in one flush", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   await crew(site, 2);
   site.card.stall();
   const clean = Promise.all([0, 1].map((n) => site.client(`member${n}`, undefined, 0, {})));
@@ -70,7 +70,7 @@ Deno.test("X37 a shared subscription ends when its last members are replaced in 
 });
 
 Deno.test("X39 an AMQP declaration that waits holds up no answer about other objects", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   const [client, other] = [await site.amqp(), await site.amqp()];
   await client.declare("work", { durable: true });
   site.card.stall();
@@ -95,7 +95,7 @@ function committed(site: CardSite, members: string): Promise<unknown> {
 }
 
 Deno.test("X37 a SUBACK waits for a group whose last member was replaced during its flush", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   await crew(site, 1);
   const pump = await site.client("pump");
   site.card.stall();
@@ -111,7 +111,7 @@ Deno.test("X37 a SUBACK waits for a group whose last member was replaced during 
 });
 
 Deno.test("X37 a group is stored for one who joins while all its members are being replaced", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   await crew(site, 2);
   const pump = await site.client("pump");
   site.card.stall();
@@ -127,7 +127,7 @@ Deno.test("X37 a group is stored for one who joins while all its members are bei
 });
 
 Deno.test("X38 a group stays stored if the replacements of all its members are refused", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   await crew(site, 2);
   const other = await site.client("other", undefined, 0, {});
   await site.flush();

@@ -11,7 +11,8 @@ import { sleep } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
 export interface SiteOptions {
-  readonly acknowledge: "committed" | "synced";
+  /** Absent, the file leaves the key out. */
+  readonly acknowledge?: "committed" | "synced";
   /** True puts the channels into a provider of their own. */
   readonly apart?: boolean;
   readonly listen?: string;
@@ -55,6 +56,7 @@ class Card {
 export class CardSite implements AsyncDisposable {
   readonly card = new Card();
   readonly server: InProcessServer;
+  readonly httpPort = freePort();
   readonly #amqpPort = freePort();
   readonly #clients = new DisposableStack();
 
@@ -67,12 +69,14 @@ export class CardSite implements AsyncDisposable {
       listen,
       providerKeys: "read_connections: 0",
       otherProviders: ({ directory }) =>
-        `other: {type: sqlite, file_path: ${directory}/other.db, acknowledge: ${acknowledge}}`,
+        `other: {type: sqlite, file_path: ${directory}/other.db` +
+        (acknowledge === undefined ? "}" : `, acknowledge: ${acknowledge}}`),
       broker: "session: {store_after: 1s}\n" +
+        `http: {listen: {tcp: {address: 127.0.0.1:${this.httpPort}}}}\n` +
         `amqp: {listen: {tcp: {address: 127.0.0.1:${this.#amqpPort}}}}`,
       channels: `log: {type: append, storage: ${storage}, start: tail}\n` +
         `jobs: {type: queue, storage: ${storage}}`,
-      ingest: "routes: [{filter: meter/#, table: readings}]",
+      ingest: "routes: [{filter: meter/#, table: readings, columns: {n: INTEGER}}]",
       sqlite: class extends SqliteProvider {
         constructor(given) {
           const openLog = () => ({ syncData: () => card.flush(given.filePath), close() {} });
@@ -84,7 +88,7 @@ export class CardSite implements AsyncDisposable {
 
   /** @param files the databases to start on, by the paths that they had */
   static async start(
-    options: SiteOptions,
+    options: SiteOptions = {},
     files = new Map<string, Uint8Array>(),
   ): Promise<CardSite> {
     const site = new CardSite(options);
@@ -160,7 +164,7 @@ export class CardSite implements AsyncDisposable {
     this.card.resume();
     this.#clients.dispose();
     await this.server[Symbol.asyncDispose]();
-    returnPorts(this.server.port, this.server.operationsPort, this.#amqpPort);
+    returnPorts(this.server.port, this.server.operationsPort, this.httpPort, this.#amqpPort);
   }
 }
 
@@ -190,6 +194,8 @@ export interface Answer {
   readonly name: string;
   /** True if it is also tried with the channels in a provider of their own. */
   readonly ofChannel?: boolean;
+  /** True if the answer also comes after a failed flush. */
+  readonly isNeverRefused?: boolean;
   /** Makes the state from which the client asks. */
   prepare(site: CardSite): Promise<Exchange>;
 }

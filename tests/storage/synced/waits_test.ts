@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { persistent, TX_COMMIT, TX_SELECT } from "../../amqp/support/shortcuts.ts";
+import { openDatabase } from "../../support/database.ts";
 import { until } from "../../support/wait.ts";
 import { CardSite, subscribes } from "./site.ts";
 
@@ -31,7 +32,7 @@ async function flushesOf(site: CardSite, sql: string, ask: (n: number) => Promis
 }
 
 Deno.test("X39 an MQTT answer whose state is flushed or not stored waits for no flush", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   const filters = ["valve", "log/pump", "$share/crew/log/crew", "$share/crew/plain/#"];
   const first = await site.client("pump");
   for (const filter of filters) await subscribes(first, filter);
@@ -43,8 +44,8 @@ Deno.test("X39 an MQTT answer whose state is flushed or not stored waits for no 
   await pump.unsubscribe({ filters: ["never"] });
   await pump.expectUnsuback(1, [0x11]);
 
-  const will = { topic: "gone", payload: "" };
-  const clean = await site.client("clean", undefined, 0, { will });
+  await (await site.client("passing", undefined, 0, {})).disconnect();
+  const clean = await site.client("clean", undefined, 0, {});
   for (const filter of ["plain/#", ...filters.slice(1)]) assert.ok(await subscribes(clean, filter));
   await clean.unsubscribe({ filters: ["plain/#"] });
   await clean.expectUnsuback(1, [0]);
@@ -53,10 +54,11 @@ Deno.test("X39 an MQTT answer whose state is flushed or not stored waits for no 
   await pump.puback((await pump.expectPublish("valve")).packetId);
   await clean.expectPuback(1);
   assert.equal(await site.server.act("disconnect", { client_id: "clean" }), 200);
+  await pump.disconnect();
 });
 
 Deno.test("X39 an AMQP answer whose state is flushed or not stored waits for no flush", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   const client = await site.amqp();
   const declare = async () => {
     await client.declare("work", { durable: true });
@@ -84,7 +86,7 @@ Deno.test("X39 an AMQP answer whose state is flushed or not stored waits for no 
 });
 
 Deno.test("X39 a transaction that acknowledges and publishes costs one flush", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   const client = await site.amqp();
   await client.declare("work", { durable: true });
   await client.send(persistent("work", "first"));
@@ -97,10 +99,14 @@ Deno.test("X39 a transaction that acknowledges and publishes costs one flush", a
 });
 
 Deno.test("X39 many answers share a flush", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   const clients = [];
   const connect = async (n: number) => clients[n] = await site.client(`pump${n}`);
   assert.ok(await flushesOf(site, "SELECT count(*) FROM sessions", connect) <= 2);
+
+  const withWill = (n: number) =>
+    site.client(`lamp${n}`, undefined, 0, { will: { topic: "gone", payload: "" } });
+  assert.ok(await flushesOf(site, `SELECT count(*) - ${MANY} FROM sessions`, withWill) <= 2);
 
   // A SUBSCRIBE commits its position first, and its subscription last.
   const subscribed = "SELECT count(*) FROM saguin_subscriptions";
@@ -111,7 +117,7 @@ Deno.test("X39 many answers share a flush", async () => {
 });
 
 Deno.test("X37 a session that a killed broker left unflushed is flushed before it is present", async () => {
-  await using site = await CardSite.start({ acknowledge: "synced" });
+  await using site = await CardSite.start();
   await site.client("pump");
   await using next = await site.afterKill();
   // The start flushes its new epoch of packet identifiers, and the session with it.
@@ -120,3 +126,17 @@ Deno.test("X37 a session that a killed broker left unflushed is flushed before i
   await using cut = await next.afterPowerCut();
   assert.ok((await cut.connect("pump")).sessionPresent);
 });
+
+for (const qos of [0, 1]) {
+  Deno.test(`X37 a Will at QoS ${qos} is flushed in its channel before its session forgets it`, async () => {
+    await using site = await CardSite.start({ apart: true });
+    const will = { topic: "log/pump", payload: "gone", qos };
+    (await site.client("pump", undefined, 0, { will })).close();
+    await until("the session's end", () => site.server.sql("SELECT 1 FROM sessions").length === 0);
+    await site.client("other");
+    await using after = await site.afterPowerCut();
+    using other = openDatabase(`${after.server.place.directory}/other.db`);
+    const records = other.prepare("SELECT topic FROM records WHERE channel = 'log'").all();
+    assert.deepEqual(records.map(({ topic }) => topic), ["log/pump"]);
+  });
+}
