@@ -1,6 +1,6 @@
 /**
  * Lets an answer wait until the state that it promises is on the disk. Only SQLite with
- * `acknowledge: synced` has this. There a publish settles after its flush, but every other write
+ * `acknowledge: synced` has this. There a promised publish settles after its flush, but every other write
  * completes at its commit, because most of them are promised to nobody.
  *
  * A wait is undefined if no flush is needed. It rejects with a StorageFailure if the flush fails. The
@@ -13,6 +13,13 @@ export interface Flushes {
   wrote(state: object): void;
   /** Waits for the last write of `state`, so that the commits of others cost no wait. */
   of(state: object): Promise<void> | undefined;
+  /**
+   * Calls `then` once every write that has completed is on the disk, which may be at once. It starts no
+   * flush, and waits on through those that fail.
+   */
+  afterNext(then: () => void): void;
+  /** True from a failed flush until the next that succeeds. */
+  readonly failing: boolean;
 }
 
 /** Joins waits, and returns undefined if there is none. */

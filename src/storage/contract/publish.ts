@@ -112,18 +112,22 @@ export interface PublishEntry {
    */
   readonly deferred?: true;
   /** True if no answer promises the entry, so that it may settle before it is flushed. */
-  readonly unpromised?: true;
+  readonly unpromised?: boolean;
+  /** True if the entry may wait for others to share its commit and flush, as it holds nobody up. */
+  readonly patient?: boolean;
   /**
    * A database stores the notes of these marks in the entry's commit. An entry with marks and without
    * rows only has its notes written. It fills no batch, and counts as no publish.
    */
   readonly marks?: readonly NoteMark[] | undefined;
+  /** Called before `settled` if the entry is stored, has its offsets, and now waits for a flush. */
+  readonly committed?: (() => void) | undefined;
   /**
    * Called exactly once. `failure` is undefined if the publish was committed. Otherwise nothing was
    * stored.
    *
-   * The calls are made in commit order. Those for one commit are made in the same event-loop turn,
-   * unless the publishes have very many subscribers. A memory provider calls synchronously.
+   * The calls are made in commit order, but an unpromised entry may overtake those of other stores
+   * that wait for a flush. A memory provider calls synchronously.
    */
   settled(failure: StorageFailure | undefined): void;
 }

@@ -295,6 +295,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     this.options.recovery?.foundDamage(error);
   }
 
+  endSharing(): void {
+    this.deps?.writes.endSharing();
+  }
+
   async flush(): Promise<void> {
     await this.opened().flusher.all();
   }
@@ -393,8 +397,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       clock: options.clock,
       timers,
       log,
-      recover: async (done) => {
-        if (await watch.check() !== undefined) return done(false);
+      recover: (done) => {
+        if (watch.check() !== undefined) return done(false);
         resetLog((answer) =>
           done(
             answer !== undefined && "value" in answer &&
@@ -430,7 +434,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         flusher.committed(deferred);
       },
       failed: (failure) => this.#failed(failure),
-      answerable: flushes && ((then) => flushes.whenFlushed(then)),
+      flushes: flushes && {
+        whenFlushed: (then, promises) => flushes.whenFlushed(then, promises),
+        intervalMs: options.flushIntervalMs,
+      },
       looked: (sizes) => {
         this.#pages = sizes.pages;
         this.#freePages = sizes.freePages;
@@ -547,7 +554,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       // The data is committed either way, and the next open replays the write-ahead log.
       this.#sayNotWhole(errorText(error));
     }
-    const gone = await open.watch.lost();
+    const gone = open.watch.lost();
     open.flusher.close();
     this.#threads.terminate();
     open.lock.release();

@@ -38,7 +38,7 @@ class WriteQueueRig {
 
   constructor(
     publishCommit: PublishCommit = { kind: "collecting" },
-    answerable?: Answerable,
+    whenFlushed?: WhenFlushed,
     runsAhead = false,
   ) {
     const writer = {
@@ -56,7 +56,7 @@ class WriteQueueRig {
       publishWaits: this.publishWaits,
       timers: this.timers,
       committed() {},
-      answerable,
+      flushes: whenFlushed && { whenFlushed, intervalMs: 150 },
       runsAhead,
       looked() {},
       failed() {},
@@ -139,7 +139,7 @@ class WriteQueueRig {
   }
 }
 
-type Answerable = (then: (failure: StorageFailure | undefined) => void) => void;
+type WhenFlushed = (then: (failure: StorageFailure | undefined) => void) => void;
 
 function turn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));

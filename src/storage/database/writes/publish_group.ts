@@ -17,19 +17,13 @@ import {
   RowKind,
 } from "../requests/messages.ts";
 import { GroupNotes } from "./group_notes.ts";
-import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
+import { errorOf } from "./outcomes.ts";
 import { type Pack, Packer } from "../requests/packing.ts";
 import { USES_RESERVE } from "./reserve.ts";
+import type { Results } from "./results.ts";
 
 export interface StateHolder {
   readonly state: ChannelState;
-}
-
-interface GroupResult {
-  readonly answer: PublishAnswer | undefined;
-  readonly failure: StorageFailure | undefined;
-  readonly heard: (entry: PublishEntry) => void;
-  readonly thrown: (error: unknown) => void;
 }
 
 /**
@@ -37,17 +31,12 @@ interface GroupResult {
  * the database is ready for the next write. A publish that would exceed its channel's `max_bytes`
  * is rejected at that point, and the other publishes are still written.
  */
-export class PublishGroup implements PendingOutcome {
+export class PublishGroup {
   #entries: PublishEntry[] = [];
-  /** Keyed by the index of the publish in the batch. */
-  #refused: Map<number, StorageFailure> | undefined;
+  #refused: Map<PublishEntry, StorageFailure> | undefined;
   /** These bytes count against their channels' size limits until the database replies. */
   readonly #forming: { state: ChannelState; size: number }[] = [];
   #notes: GroupNotes | undefined;
-  #decision: GroupResult | undefined;
-  /** `#told` counts publishes and `#row` their rows, because one publish can write several rows. */
-  #told = 0;
-  #row = 0;
 
   constructor(private readonly packer: Packer) {}
 
@@ -76,10 +65,8 @@ export class PublishGroup implements PendingOutcome {
     const { rows, marks } = entry;
     const firstRow = this.packer.rows;
     const refusal = rows.length === 1 ? this.#addRow(rows[0]) : this.#addRows(rows);
-    if (refusal !== undefined) {
-      this.#refused ??= new Map();
-      this.#refused.set(this.#entries.length, refusal);
-    } else if (marks !== undefined) (this.#notes ??= new GroupNotes()).add(marks, firstRow);
+    if (refusal !== undefined) (this.#refused ??= new Map()).set(entry, refusal);
+    else if (marks !== undefined) (this.#notes ??= new GroupNotes()).add(marks, firstRow);
     this.#entries.push(entry);
   }
 
@@ -171,51 +158,23 @@ export class PublishGroup implements PendingOutcome {
     }
   }
 
-  /** `tell` calls `heard` with each publish, just before it calls that publish's callback. */
-  decided(
-    answer: PublishAnswer | undefined,
-    failure: StorageFailure | undefined,
-    heard: (entry: PublishEntry) => void,
-    thrown: (error: unknown) => void,
-  ): this {
-    this.#decision = { answer, failure, heard, thrown };
-    return this;
-  }
-
-  /**
-   * Returns false if some callbacks are left. In that case, call `tell` again in a later event-loop
-   * turn. When a callback runs, its messages already have their offsets, and the cached channel
-   * sizes are up to date. If a callback throws, the error is reported and the other callbacks still
-   * run.
-   */
-  tell(turn: SettleBudget): boolean {
-    const { answer, failure, heard, thrown } = this.#decision!;
-    const offsets = answer?.offsets;
-    const failures = answer?.failures;
-    while (this.#told < this.#entries.length) {
-      const entry = this.#entries[this.#told];
-      let outcome = this.#refused?.get(this.#told);
-      if (outcome === undefined) {
-        const single = entry.rows.length === 0 ? undefined : failures?.get(this.#row);
-        outcome = single === undefined ? failure : errorOf(single);
-        for (const published of entry.rows) {
-          if (offsets !== undefined) published.offset = offsets[this.#row];
-          this.#row++;
-          if (published.kind === "retain" && published.message.payload.length === 0) {
-            stateOf(published).foundTopics.delete(published.message.topic);
-          }
+  /** Gives the rows their offsets, and returns which publishes were refused or have failed alone. */
+  results(answer: PublishAnswer | undefined): Results {
+    let failures = this.#refused && new Map(this.#refused);
+    let at = 0;
+    for (const entry of this.#entries) {
+      if (this.#refused?.has(entry) || entry.rows.length === 0) continue;
+      const failure = answer?.failures?.get(at);
+      if (failure !== undefined) (failures ??= new Map()).set(entry, errorOf(failure));
+      for (const row of entry.rows) {
+        if (answer?.offsets !== undefined) row.offset = answer.offsets[at];
+        at++;
+        if (row.kind === "retain" && row.message.payload.length === 0) {
+          stateOf(row).foundTopics.delete(row.message.topic);
         }
       }
-      this.#told++;
-      heard(entry);
-      try {
-        entry.settled(outcome);
-      } catch (error) {
-        thrown(error);
-      }
-      if (!goesOn(turn, entry)) return this.#told === this.#entries.length;
     }
-    return true;
+    return { entries: this.#entries, failures };
   }
 
   /**

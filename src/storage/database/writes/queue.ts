@@ -12,6 +12,7 @@ import { applyCounters, type ChannelState, reportEviction } from "../stores/chan
 import { CommitInterval } from "./commit_interval.ts";
 import { DeferredEntries } from "./deferred_entries.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
+import { FlushWaits, isPromised, type WhenFlushed } from "./flush_waits.ts";
 import { buildGroup, type BuiltGroup, type QueuedPublishes } from "./group_building.ts";
 import { LockWaits } from "./lock_waits.ts";
 import type {
@@ -30,6 +31,8 @@ import { Packer } from "../requests/packing.ts";
 import type { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionWriteQueue } from "./session_queue.ts";
 import { withAdjustedTimestamps } from "./restamping.ts";
+import { Notices, type Results } from "./results.ts";
+import { SharedCommits } from "./shared_commits.ts";
 import { RoomWaits } from "./room_waits.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
@@ -90,12 +93,10 @@ interface WriteQueueOptions {
    * @param deferred true if it held only deferred publishes
    */
   committed(deferred: boolean): void;
-  /**
-   * An optional hook that delays the acknowledgement of committed publishes, for example until they
-   * are flushed to disk. The hook must call `then` to allow the acknowledgement. Without a hook,
-   * publishes are acknowledged right after the commit.
-   */
-  readonly answerable?: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
+  /** With it, promised publishes are acknowledged after their flush, and otherwise at their commit. */
+  readonly flushes?: { readonly whenFlushed: WhenFlushed; readonly intervalMs: number } | undefined;
+  /** Chooses the moment at which committed publishes are acknowledged, by calling `tell`. */
+  delayAnswers?(tell: () => void): void;
   looked?(sizes: Sizes): void;
   /** Called once for each transaction that the database failed to commit. */
   failed(failure: Failure): void;
@@ -141,6 +142,8 @@ export class WriteQueue {
   #onceIdle: (() => void) | undefined;
 
   readonly #interval: CommitInterval | undefined;
+  readonly #sharing: SharedCommits | undefined;
+  readonly #flushWaits: FlushWaits | undefined;
 
   readonly waiting = new WaitingEntries();
   readonly lockWaits: LockWaits;
@@ -164,14 +167,13 @@ export class WriteQueue {
   readonly #outcomes = new Outcomes(() => {
     if (this.#onceIdle !== undefined) this.#pumpSoon();
   });
-  readonly #heard = (entry: PublishEntry) => this.waiting.settled(entry.bytes);
   readonly #queued: QueuedPublishes = {
     peek: () => this.#publishes.peek(),
     take: () => this.#takePublish(),
   };
 
   constructor(private readonly options: WriteQueueOptions) {
-    const { publishCommit, timers } = options;
+    const { publishCommit, timers, flushes } = options;
     this.lockWaits = new LockWaits({
       timers,
       timeoutMs: options.lockTimeoutMs ?? 0,
@@ -182,11 +184,21 @@ export class WriteQueue {
       refuse: (entry, failure) => queueMicrotask(() => this.#hear(() => entry.settled(failure))),
       failed: options.failed,
     });
-    if (publishCommit.kind !== "interval") return;
-    this.#interval = new CommitInterval(publishCommit.intervalMs, timers, () => {
-      this.#signal();
-      this.#pump();
-    });
+    this.#flushWaits = flushes && new FlushWaits(
+      flushes.whenFlushed,
+      (results, unflushed) => this.#settle(results, undefined, unflushed),
+    );
+    if (publishCommit.kind === "interval") {
+      this.#interval = new CommitInterval(publishCommit.intervalMs, timers, () => {
+        this.#signal();
+        this.#pump();
+      });
+    } else if (publishCommit.kind === "collecting" && flushes !== undefined) {
+      this.#sharing = new SharedCommits(flushes.intervalMs, options.clock, timers, () => {
+        this.#signal();
+        this.#pumpSoon();
+      });
+    }
   }
 
   /** The maximum number of publishes in one transaction, or 0 if batching is off. */
@@ -199,6 +211,11 @@ export class WriteQueue {
 
   hurry(): void {
     if (this.#publishes.length > 0) this.#interval?.end();
+    this.endSharing();
+  }
+
+  endSharing(): void {
+    if (this.#publishes.length > 0) this.#sharing?.end();
   }
 
   /** `deletion` must not reject. */
@@ -223,6 +240,7 @@ export class WriteQueue {
     this.#publishes.push(entry);
     if (isRelease(entry)) this.#releases++;
     this.#interval?.add(entry);
+    this.#sharing?.add(entry);
     this.#signal();
     this.#pumpSoon();
   }
@@ -349,6 +367,7 @@ export class WriteQueue {
     for (const entry of entries) this.#publishes.push(entry);
     while (later.length > 0) this.#publishes.push(later.shift()!);
     this.#releases += entries.filter(isRelease).length;
+    this.endSharing();
     if (this.#refusing !== undefined) this.#dismiss(this.#refusing);
     this.#pumpSoon();
   }
@@ -368,6 +387,7 @@ export class WriteQueue {
       this.#hear(() => entry!.settled(failure));
     }
     this.#releases = 0;
+    this.#sharing?.next(false);
     while (this.#ungrouped.length > 0) this.#ungrouped.shift()!.answered(refused);
     for (let turn = this.sessions.next(); turn; turn = this.sessions.next()) {
       for (const queued of turn.group) queued.answered(refused);
@@ -417,7 +437,8 @@ export class WriteQueue {
     this.#lull?.resolve();
     this.#lull = undefined;
     if (this.#onceIdle === undefined || this.#publishes.length > 0) return;
-    if (this.#groupsUnanswered > 0 || !this.#outcomes.empty) return;
+    if (this.#groupsUnanswered > 0 || this.#flushWaits?.isEmpty === false) return;
+    if (!this.#outcomes.empty) return;
     const idle = this.#onceIdle;
     this.#onceIdle = undefined;
     idle();
@@ -430,8 +451,10 @@ export class WriteQueue {
   #publishesAreDue(): boolean {
     const waiting = this.#publishes.length;
     if (waiting === 0 || this.#deletionsAhead > 0) return false;
-    return this.#interval === undefined || this.#closed !== undefined ||
-      this.#releases > 0 || waiting >= this.publishMost || this.#interval.isOver();
+    if (this.#closed !== undefined || this.#releases > 0 || waiting >= this.publishMost) {
+      return true;
+    }
+    return this.#interval?.isOver() ?? !this.#sharing?.waits;
   }
 
   #signal(): void {
@@ -475,10 +498,11 @@ export class WriteQueue {
     const { kind } = this.options.publishCommit;
     const built = buildGroup(this.#queued, this.#packer, kind, this.publishMost || 1);
     const { group } = built;
+    this.#sharing?.next(this.#publishes.length > 0);
     this.#lastHadNotes = group.hasNotes;
     this.#signal();
     if (group.rows === 0) {
-      this.#settleGroup(group, undefined, undefined);
+      this.#settle(group.results(undefined), undefined);
       return this.#pumpSoon();
     }
     const pack = group.pack();
@@ -501,7 +525,7 @@ export class WriteQueue {
     const { group } = built;
     if (answer === undefined) {
       group.endNotes(undefined);
-      return this.#settleGroup(group, undefined, this.#closed);
+      return this.#settle(group.results(undefined), this.#closed);
     }
     const { failure, counters, sizes } = answer;
     applyCounters(this.options.states, counters);
@@ -524,18 +548,24 @@ export class WriteQueue {
   }
 
   #acknowledge({ group, isAllDeferred }: BuiltGroup, answer: PublishAnswer): void {
-    const { answerable } = this.options;
-    if (
-      this.#refusing !== undefined || answerable === undefined || isAllDeferred ||
-      // Entries settle in order, so these must not overtake a group that waits for its flush.
-      this.#groupsUnanswered === 0 && group.entries.every(({ unpromised }) => unpromised)
-    ) {
+    if (this.#refusing !== undefined || isAllDeferred) {
       return this.#pumpAndSettle(group, answer, this.#refusing);
     }
+    if (this.#flushWaits === undefined) return this.#acknowledgeCommit(group, answer);
+    const results = group.results(answer);
+    const { early, committed } = this.#flushWaits.add(results);
+    this.#startNextBatch();
+    this.#settle({ ...results, entries: early }, undefined);
+    this.#notify(committed, (entry) => entry.committed!());
+  }
+
+  #acknowledgeCommit(group: PublishGroup, answer: PublishAnswer): void {
+    const { delayAnswers } = this.options;
+    if (delayAnswers === undefined) return this.#pumpAndSettle(group, answer, undefined);
     this.#groupsUnanswered++;
-    answerable((unsynced) => {
+    delayAnswers(() => {
       this.#groupsUnanswered--;
-      this.#settleGroup(group, answer, unsynced);
+      this.#settle(group.results(answer), undefined);
       this.#pumpSoon();
     });
     this.#pump();
@@ -549,35 +579,50 @@ export class WriteQueue {
     else this.#pumpAndSettle(group, answer, errorOf(failure));
   }
 
-  /** Starts the next batch first, so that the writer is busy while this batch's callbacks run. */
   #pumpAndSettle(
     group: PublishGroup,
     answer: PublishAnswer,
     failure: StorageFailure | undefined,
   ): void {
-    // The group counts as unanswered meanwhile, or `drain` could end before its callbacks.
+    this.#startNextBatch();
+    this.#settle(group.results(answer), failure);
+  }
+
+  /** Keeps the writer busy while the callbacks of the last batch run. */
+  #startNextBatch(): void {
+    // That batch counts as unanswered meanwhile, or `drain` could end before its callbacks.
     this.#groupsUnanswered++;
     this.#pump();
     this.#groupsUnanswered--;
-    this.#settleGroup(group, answer, failure);
   }
 
   /** What was only taken along must not fail a publish that fits, or a deletion that makes room. */
   #retryWithoutDeferred(entries: readonly PublishEntry[], failure: StorageFailure): void {
     this.#putBack(entries.filter(({ deferred }) => !deferred));
     for (const entry of entries.filter(({ deferred }) => deferred)) {
-      this.#heard(entry);
+      this.waiting.settled(entry.bytes);
       this.#hear(() => entry.settled(failure));
     }
     this.hurry();
   }
 
-  #settleGroup(
-    group: PublishGroup,
-    answer: PublishAnswer | undefined,
+  /**
+   * @param failure why the whole transaction has failed
+   * @param unflushed why its flush has failed. Entries that promise nothing are stored all the same.
+   */
+  #settle(
+    { entries, failures }: Results,
     failure: StorageFailure | undefined,
+    unflushed?: StorageFailure,
   ): void {
-    this.#outcomes.add(group.decided(answer, failure, this.#heard, this.options.thrown));
+    this.#notify(entries, (entry) => {
+      this.waiting.settled(entry.bytes);
+      entry.settled(failures?.get(entry) ?? failure ?? (isPromised(entry) ? unflushed : undefined));
+    });
+  }
+
+  #notify(entries: readonly PublishEntry[], notify: (entry: PublishEntry) => void): void {
+    this.#outcomes.add(new Notices(entries, notify, this.options.thrown));
   }
 
   #runWrites(group: QueuedWrite[]): void {

@@ -26,9 +26,6 @@ export class FileWatch {
   #failure: StorageFailure | undefined;
   #timer: Timer | undefined;
   #closed = false;
-  #checksBegun = 0;
-  /** Checks can finish out of order, and the result of an older check is ignored. */
-  #latestCheck = 0;
 
   /** Both files exist, because the writer thread has just opened them. */
   constructor(private readonly options: FileWatchOptions) {
@@ -44,18 +41,17 @@ export class FileWatch {
     return this.#failure !== undefined;
   }
 
-  /** Returns a failure if a file is missing or replaced. */
-  async check(): Promise<StorageFailure | undefined> {
-    const check = ++this.#checksBegun;
+  /**
+   * Returns a failure if a file is missing or replaced. The kernel has the names of open files in memory,
+   * so this waits for no disk, and costs less than a trip to another thread.
+   */
+  check(): StorageFailure | undefined {
     const [database, log] = this.opened;
     // The database is checked last, so that the error names it if both files disappear between the
     // two checks.
-    const logMissing = await whyNot(log);
-    const missing = await whyNot(database) ?? logMissing;
-    if (!this.#closed && check > this.#latestCheck) {
-      this.#latestCheck = check;
-      this.#found(missing);
-    }
+    const logMissing = whyNot(log);
+    const missing = whyNot(database) ?? logMissing;
+    if (!this.#closed) this.#found(missing);
     return this.#failure;
   }
 
@@ -68,7 +64,9 @@ export class FileWatch {
       syncData: async () => {
         // The flush and the check both begin after the commits that they cover, so they can run in
         // parallel.
-        const [, failure] = await Promise.all([file.syncData(), this.check()]);
+        const flushed = file.syncData();
+        const failure = this.check();
+        await flushed;
         if (failure !== undefined) throw failure;
       },
       close: () => file.close(),
@@ -88,17 +86,16 @@ export class FileWatch {
    * Returns a failure if the database file was deleted, moved or replaced, or else undefined. Call
    * this after closing the database.
    */
-  async lost(): Promise<StorageFailure | undefined> {
+  lost(): StorageFailure | undefined {
     const [database] = this.opened;
-    const missing = await whyNot(database);
+    const missing = whyNot(database);
     return missing === undefined ? undefined : this.#failureOf(missing);
   }
 
   #arm(): void {
     this.#timer = this.options.timers.after(CHECK_EVERY_MS, () => {
-      this.check().then(() => {
-        if (!this.#closed) this.#arm();
-      });
+      this.check();
+      this.#arm();
     }, "roughly");
   }
 
@@ -130,9 +127,9 @@ export class FileWatch {
   }
 }
 
-async function whyNot(file: OpenedFile): Promise<string | undefined> {
+function whyNot(file: OpenedFile): string | undefined {
   try {
-    return whyReplaced(file, await Deno.stat(file.path));
+    return whyReplaced(file, Deno.statSync(file.path));
   } catch (error) {
     if (
       error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory

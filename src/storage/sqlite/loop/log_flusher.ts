@@ -9,6 +9,12 @@ import { type Flushes, FlushFailed, StorageFailure } from "../../contract.ts";
  */
 const DEFERRED_FLUSH_MS = 1_000;
 
+/**
+ * Bounds the pause between two flushes to a part of the last one's time. A timer is too coarse for the
+ * pause after a quicker flush.
+ */
+const PAUSE = { ofFlush: 0.5, leastMs: 1, mostMs: 20 };
+
 export interface SyncedFile {
   syncData(): Promise<void>;
   close(): void;
@@ -16,6 +22,8 @@ export interface SyncedFile {
 
 interface Waiter {
   readonly commit: number;
+  /** The number of answers that wait. */
+  readonly promises: number;
   then(failure: StorageFailure | undefined): void;
 }
 
@@ -50,6 +58,12 @@ export class LogFlusher implements Flushes {
   #timer: Timer | undefined;
   #deferredTimer: Timer | undefined;
   #waiting: Waiter[] = [];
+  /** The sum of the waiters' promises. */
+  #promises = 0;
+  /** The callers of `afterNext`, oldest first. */
+  #watching: { readonly commit: number; then(): void }[] = [];
+  #beganAt = 0;
+  #pause: { readonly timer: Timer; readonly promises: number } | undefined;
   #failing = false;
   /**
    * The monotonic time in ms of the oldest commit that is not flushed, or undefined if all are
@@ -84,9 +98,14 @@ export class LogFlusher implements Flushes {
    * Calls `then` once all commits so far are on disk. Callbacks run in the order in which they were
    * registered.
    */
-  whenFlushed(then: (failure: StorageFailure | undefined) => void): void {
+  whenFlushed(then: (failure: StorageFailure | undefined) => void, promises = 1): void {
     if (this.#flushed >= this.#committed) then(undefined);
-    else this.#wait(this.#committed, then);
+    else this.#wait(this.#committed, then, promises);
+  }
+
+  afterNext(then: () => void): void {
+    if (this.#flushed >= this.#committed) then();
+    else this.#watching.push({ commit: this.#committed, then });
   }
 
   all(): Promise<void> | undefined {
@@ -109,10 +128,11 @@ export class LogFlusher implements Flushes {
     );
   }
 
-  #wait(commit: number, then: Waiter["then"]): void {
+  #wait(commit: number, then: Waiter["then"], promises = 1): void {
     if (this.#closed) return then(this.#failure("it is closed"));
-    this.#waiting.push({ commit, then });
-    this.#flush();
+    this.#waiting.push({ commit, promises, then });
+    this.#promises += promises;
+    if (this.#promises >= (this.#pause?.promises ?? 0)) this.#flush();
   }
 
   /** 0 if every commit is flushed. */
@@ -129,6 +149,7 @@ export class LogFlusher implements Flushes {
     this.#closed = true;
     this.#timer?.cancel();
     this.#deferredTimer?.cancel();
+    this.#pause?.timer.cancel();
     this.options.file.close();
     for (const { then } of this.#waiting.splice(0)) then(this.#failure("it is closed"));
   }
@@ -143,6 +164,11 @@ export class LogFlusher implements Flushes {
 
   #flush(): void {
     if (this.#running || this.#closed || this.#flushed >= this.#committed) return;
+    this.#endPause();
+    // This flush covers the commits that the timer was for, and the next one gets a whole interval.
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#beganAt = this.options.clock.monotonic();
     this.#running = true;
     const commit = this.#committed;
     if (this.#failing) {
@@ -168,14 +194,37 @@ export class LogFlusher implements Flushes {
     const failure = error === undefined || error instanceof StorageFailure
       ? error
       : this.#failure(errorText(error));
+    if (error === undefined) this.#pauseForAnswered();
     // Callers that began to wait during this flush are covered by the next one.
     const covered = this.#waiting.filter((waiter) => waiter.commit <= commit);
     this.#waiting = this.#waiting.filter((waiter) => waiter.commit > commit);
+    for (const { promises } of covered) this.#promises -= promises;
+    const watching = this.#watching.findLastIndex((each) => each.commit <= this.#flushed) + 1;
+    for (const { then } of this.#watching.splice(0, watching)) then();
     for (const { then } of covered) then(failure);
-    if (this.#flushed < this.#committed) {
-      if (this.#waiting.length > 0 && error === undefined) this.#flush();
-      else this.#arm();
-    }
+    if (this.#flushed >= this.#committed) return;
+    if (this.#waiting.length === 0 || error !== undefined) this.#arm();
+    else if (this.#pause === undefined) this.#flush();
+  }
+
+  /**
+   * Clients that are answered now send their next publishes at once. The next flush waits for those, or
+   * a window that has once come in two parts would need two flushes for ever.
+   */
+  #pauseForAnswered(): void {
+    const { clock, timers } = this.options;
+    const ms = Math.min((clock.monotonic() - this.#beganAt) * PAUSE.ofFlush, PAUSE.mostMs);
+    if (this.#promises < 2 || ms < PAUSE.leastMs) return;
+    const timer = timers.after(ms, () => {
+      this.#endPause();
+      if (this.#waiting.length > 0) this.#flush();
+    });
+    this.#pause = { timer, promises: this.#promises };
+  }
+
+  #endPause(): void {
+    this.#pause?.timer.cancel();
+    this.#pause = undefined;
   }
 
   #failure(why: string): StorageFailure {
