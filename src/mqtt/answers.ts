@@ -1,4 +1,5 @@
 import type { PublisherPace } from "../broker/publishing/direct/pace.ts";
+import type { Patience } from "../broker/publishing/patience.ts";
 import type { PublishCallback } from "../broker/publishing/publish.ts";
 import type { UnansweredPublishes } from "../broker/publishing/unanswered.ts";
 import type { FailedWrite, Refusal } from "../broker/refusals/reason.ts";
@@ -56,6 +57,7 @@ export class OrderedAnswers implements PublishCallback {
   user = "";
   address = "";
   pace: PublisherPace | undefined;
+  patience: Patience | undefined;
   withheld: UnansweredPublishes | undefined;
   /** Set if a publish that finds storage unavailable gets no answer. It hears of that at once. */
   withholder:
@@ -106,6 +108,8 @@ export class OrderedAnswers implements PublishCallback {
     this.#sizes[slot] = bytes;
     this.#outcomes[slot] = PENDING;
     this.#bytes += bytes;
+    if (kind === 0) this.patience?.sentUnanswered();
+    else this.patience?.sent();
     if (original !== undefined) {
       this.#originals[slot] = original;
       this.#originalCount++;
@@ -214,6 +218,7 @@ export class OrderedAnswers implements PublishCallback {
       this.#bytes -= this.#sizes[slot];
       this.#keptBytes += this.#sizes[slot];
       this.#head++;
+      if (this.#kinds[slot] > 0) this.patience?.answered();
       this.write(this.#kinds[slot] as AnswerKind, this.#packetIds[slot], outcome);
     }
     this.#dropAnswered();

@@ -29,7 +29,7 @@ export class Pacing {
    * sends them again after it has reconnected.
    */
   stopping = false;
-  /** Stores the publishes that wait for subscribers, before the connection waits for its answers. */
+  /** Stores the publishes that wait for subscribers or for others, before the connection waits for its answers. */
   beforeWait: (() => void) | undefined;
   /**
    * PUBRELs that wait for a write count towards the same backpressure limit as waiting publishes.

@@ -121,6 +121,7 @@ export class Requests {
    */
   publish(packet: PublishPacket): boolean {
     this.broker.context.counters.publishesReceived++;
+    if (this.answers.patience === undefined) this.#allowWaiting();
     const request = this.#aliases.resolve(packet);
     if (packetTrace.on) {
       traceReceived(this.link.output.packets.traced!, "topic" in request ? request : packet);
@@ -269,12 +270,22 @@ export class Requests {
     else if (answers.isAnswered(token) && input.leaveToAnswers(payload)) answers.forget(token);
   }
 
+  /** Only a connection that publishes spends memory on it. A saguin's bridge sends its own batches. */
+  #allowWaiting(): void {
+    const { answers, broker: { publisher } } = this;
+    if (this.link.dialect !== PLAIN_MQTT) return;
+    const patience = answers.patience = publisher.newPatience();
+    this.pacing.beforeWait = () => {
+      if (answers.outstanding === 0) return;
+      publisher.direct.waiting.storeBefore(this.session.clientId);
+      patience.stopWaiting();
+    };
+  }
+
   /** Only a connection that can use the direct way spends memory on it. A saguin's bridge cannot. */
   #allowDirectWay(): void {
     if (this.answers.pace !== undefined || this.link.dialect !== PLAIN_MQTT) return;
-    const { waiting } = this.broker.publisher.direct;
     this.answers.pace = new PublisherPace();
-    this.pacing.beforeWait = () => waiting.storeBefore(this.session.clientId);
   }
 
   /**

@@ -143,6 +143,10 @@ function redirect(
     // The certificate is a write, so its birth gains nothing on the direct way.
     pace: undefined,
     payloadCopied: undefined,
+    // Its answer waits for the certificate, which does not wait for others.
+    patience: undefined,
+    unpromised: callback.unpromised,
+    storesFirst: callback.storesFirst,
     orderKey: callback.orderKey,
     isAmqp: callback.isAmqp,
     withheld: callback.withheld,

@@ -1,6 +1,7 @@
+import type { Patience } from "../../broker/publishing/patience.ts";
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
 import { ChannelFull, isAtBound, StorageFailure } from "../../storage/contract.ts";
-import { CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
+import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import type { Publication, PublishOutcome } from "../publishing/publication.ts";
 import { type AmqpPublisher, storesRows } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
@@ -19,6 +20,7 @@ export class Publishes implements AmqpPublisher {
   transaction: Transaction | undefined;
   #committing = false;
   #confirms: Confirms | undefined;
+  #patience: Patience | undefined;
   readonly #decided = () => this.steps.proceed();
 
   constructor(readonly channel: OpenChannel, private readonly steps: ChannelSteps) {}
@@ -99,12 +101,33 @@ export class Publishes implements AmqpPublisher {
     }
     const publication = publishing.place(accepted, publish.mandatory, channel.link.orderKey);
     if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
+    publication.unpromised = this.#promisesNothing(publication);
+    this.#notePace(publication);
     if (this.confirming && this.#lacksLease(publication)) {
       publication.unsubmitted?.();
       publication.settled(LEASE_ENDED);
     } else publishing.submit(publication);
     publication.decided = this.#decided;
     return publication;
+  }
+
+  /** A confirm promises a transient message only where all are kept, as in a quorum queue or a job queue. */
+  #promisesNothing({ notes, crossesAsPersistent, rows, message }: Publication): boolean {
+    if (notes.persistent || crossesAsPersistent) return false;
+    return !this.confirming || rows.length === 0 && message.exchange !== DEFAULT_EXCHANGE;
+  }
+
+  /** The consumers of a queue wait for its messages, so those never wait to share a commit. */
+  #notePace(publication: Publication): void {
+    if (publication.handOver === undefined || publication.entered) {
+      return this.#patience?.stopWaiting();
+    }
+    if (this.#patience === undefined) {
+      const patience = this.#patience = this.channel.link.publishing.newPatience();
+      this.steps.methodWaits = () => patience.stopWaiting();
+    }
+    publication.patience = this.#patience;
+    this.#patience.sent();
   }
 
   /**
@@ -120,6 +143,7 @@ export class Publishes implements AmqpPublisher {
   finish(publication: Publication): void {
     const { channel } = this;
     const { outcome } = publication;
+    publication.patience?.answered();
     this.#carryOut(publication);
     const refusal = outcome === "stored" ? routingRefusal(publication) : this.#failure(outcome!);
     if (refusal !== undefined) this.#trace(publication, refusal);

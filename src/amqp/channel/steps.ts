@@ -27,6 +27,8 @@ export class ChannelSteps {
   #proceeding = false;
   #failed = false;
   #onFailure: (() => void)[] | undefined;
+  /** Called when a method has to wait for the publishes before it. */
+  methodWaits: (() => void) | undefined;
 
   /** `failed` is called if a request throws. Later requests are then not processed. */
   constructor(private readonly failed: (error: unknown) => void) {}
@@ -80,7 +82,10 @@ export class ChannelSteps {
     const first = waiting.peek();
     if (first === undefined) return false;
     if (first.kind === "publish") {
-      if (!first.ready) return false;
+      if (!first.ready) {
+        if (waiting.length > this.#started) this.methodWaits?.();
+        return false;
+      }
       waiting.shift();
       this.#started--;
       first.finish();

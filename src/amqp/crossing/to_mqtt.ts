@@ -1,3 +1,4 @@
+import type { Patience } from "../../broker/publishing/patience.ts";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
 import type { Accepted } from "../../broker/publishing/pipeline.ts";
@@ -216,6 +217,10 @@ export class ToMqtt implements Elsewhere {
   hasDestination({ handOver }: Publication, publish: AcceptedPublish): boolean {
     return handOver !== undefined &&
       this.#topics(publish).some((topic) => takenOutsideAmqp(this.publisher, topic));
+  }
+
+  newPatience(): Patience {
+    return this.publisher.newPatience();
   }
 
   /** On `amq.topic`, each key in `CC` and `BCC` adds a topic. */

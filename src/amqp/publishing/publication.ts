@@ -1,4 +1,5 @@
 import type { Copies } from "../../broker/publishing/copies.ts";
+import type { Patience } from "../../broker/publishing/patience.ts";
 import type { PublishCallback } from "../../broker/publishing/publish.ts";
 import type { Refusal as MqttRefusal } from "../../broker/refusals/reason.ts";
 import type { Clock } from "../../platform/time/clock.ts";
@@ -72,6 +73,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   /** The publisher's user name, for reporting a refusal by the MQTT side. */
   user = "";
   orderKey: symbol | undefined;
+  /** Nobody is promised that the message is on disk, so it causes no flush. */
+  unpromised = false;
+  /** Set if the message goes only to MQTT, where it may wait to share a commit. */
+  patience: Patience | undefined;
   /** Only suspended bindings match the message, so the publish is refused. */
   onlySuspended = false;
   /**

@@ -1,3 +1,4 @@
+import type { Patience } from "../../broker/publishing/patience.ts";
 import type { AmqpDropRow } from "../../storage/contract/amqp.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
@@ -46,6 +47,8 @@ export interface Elsewhere {
   claim(publication: Publication, publish: AcceptedPublish): void;
   /** Whether a forwarded message has any receiver. Call it only after `claim`. */
   hasDestination(publication: Publication, publish: AcceptedPublish): boolean;
+  /** Only an `Elsewhere` that sets `handOver` has it. */
+  newPatience?(): Patience;
 }
 
 /**
@@ -138,6 +141,10 @@ export class Publishing {
       if (!hasRoute) publication.denied = withheldRefusal(guard.withheld[0]);
     }
     return publication;
+  }
+
+  newPatience(): Patience {
+    return this.elsewhere.newPatience!();
   }
 
   /** The publish may already have succeeded or failed when this function returns. */

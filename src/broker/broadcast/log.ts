@@ -120,10 +120,13 @@ export class BroadcastLog implements Flushable {
     return this.#writes === 0 && this.end === this.store.next();
   }
 
-  /** Call it before rows of the log are submitted, and `endWrite` when they are stored or refused. */
-  beginWrite(): void {
+  /**
+   * Call it before rows of the log are submitted, and `endWrite` when they are committed or refused.
+   * Returns the offset that the first gets, if each earlier write adds one row.
+   */
+  beginWrite(): Offset {
     this.beforeWrite?.();
-    this.#writes++;
+    return this.store.next() + this.#writes++;
   }
 
   endWrite(): void {

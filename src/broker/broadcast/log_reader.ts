@@ -28,6 +28,8 @@ export const memoryFallbacks = new SessionSlot<MemoryRecipient>();
 /** Queues and sends the stored MQTT messages that wait for one persistent session, in order. */
 export class LogReader implements DeliverySource, MessageSource, StoredQueue, Recipient, Borrower {
   readonly owed = new OwedList();
+  /** The messages that others have got ahead of their commit, and that have yet to reach this session. */
+  coming = 0;
   /**
    * The retained messages that were copied to storage for this session after a SUBSCRIBE. They are
    * sent before all other queued messages.

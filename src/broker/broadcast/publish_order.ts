@@ -1,19 +1,17 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
-import { InOrder, type OrderPlace, type OrderSlot } from "../../platform/async/in_order.ts";
+import { InOrder, type OrderPlace } from "../../platform/async/in_order.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 import { matches } from "../../topics/filter.ts";
 import type { BorrowedMessage, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
+/** A client id, a topic, or the symbol of a connection without a client id. */
+export type OrderKey = string | symbol;
+
 /**
- * All retained publishes and new subscriptions share this ordering key, so that all clients see
- * them in the same order.
- */
-const RETAINED = Symbol("retained");
-/**
- * A new subscription waits for the unfinished writes of retained messages before it reads from
- * storage. This is needed because a retained message can be delivered before it is stored.
+ * A new subscription waits until the earlier retained messages are written and delivered, before it
+ * reads from storage.
  */
 const WRITES = Symbol("writes");
 /** Bounds the work of `pendingTopics` during a burst of retained publishes. */
@@ -45,43 +43,42 @@ interface Newcomer {
  * It guarantees the following:
  *
  * 1. The publishes of one client keep their order (MQTT-4.6.0-5).
- * 2. Retained publishes are delivered in the order in which they were accepted. So the last value
- *   that a subscriber gets is the stored one.
+ * 2. The retained publishes of a topic are delivered in the order in which they were accepted. So
+ *    the last value that a subscriber gets is the stored one.
  * 3. A new subscription gets earlier retained publishes as retained messages, and later ones as
  *   normal publishes. It never gets one both ways.
- * 4. The setting `publish_commit_interval` delays commits, but never a QoS 0 publish or a
- *   SUBSCRIBE. With that setting, a QoS 0 publish is delivered first and stored afterwards. If a
- *   QoS 0 publish or a SUBSCRIBE has to wait for an earlier write, that write is committed at once.
+ * 4. A commit may wait for more publishes, but never delays a QoS 0 publish or a SUBSCRIBE. If one of
+ *    those has to wait for an earlier write, that write is committed at once.
  * 5. Messages are passed to storage in delivery order. A retained QoS 2 publish may need two
  *   writes, one after the other, to different storage providers. Later messages wait, so that they
  *   do not overtake it.
  */
 export class PublishOrder {
-  readonly #order = new InOrder<string | symbol>();
+  readonly #order = new InOrder<OrderKey>();
+  /** Orders the messages that have gone ahead, and have yet to reach the queues of durable sessions. */
+  readonly #queuing = new InOrder<OrderKey>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /** The newcomers that have received a retained publish while they wait. */
   readonly #hearers = new Map<Session, Newcomer>();
-  /** For each topic, the places in the order that its retained publishes hold. */
+  /** For each topic, the number of retained publishes that a new subscription would wait for. */
   readonly #pending = new TurnoverMap<string, number>();
   /** The number of retained publishes that have been delivered so far. */
   #sequence = 0;
   #end: Offset = 0;
-  readonly #lingering: readonly Provider[];
   /** The keys of ended connections whose messages still waited, by the connections' origins. */
   readonly #leftKeys = new Map<string, symbol>();
   #barred = false;
   readonly #behindBar = new Fifo<() => void>();
 
-  constructor(providers: readonly Provider[]) {
-    this.#lingering = providers.filter(({ hurry }) => hurry !== undefined);
-  }
-
-  goesAhead({ qos }: BorrowedMessage): boolean {
-    return qos === 0 && this.#lingering.length > 0;
-  }
+  constructor(private readonly providers: readonly Provider[]) {}
 
   hurry(): void {
-    for (const provider of this.#lingering) provider.hurry!();
+    for (const provider of this.providers) provider.hurry?.();
+    this.endSharing();
+  }
+
+  endSharing(): void {
+    for (const provider of this.providers) provider.endSharing?.();
   }
 
   /** While writes are paused by `bar()`, `submit` waits in a queue until `liftBar()` is called. */
@@ -94,7 +91,7 @@ export class PublishOrder {
     return !this.#barred && this.#behindBar.length === 0;
   }
 
-  isIdle(key: string | symbol): boolean {
+  isIdle(key: OrderKey): boolean {
     return this.#order.idle(key);
   }
 
@@ -114,13 +111,28 @@ export class PublishOrder {
     this.#leftKeys.set(origin, key);
   }
 
-  /** Like `publish`, for a stored message without RETAIN. The caller must then call `whenDue`. */
-  reserve(key: string | symbol): OrderPlace<string | symbol> {
-    return this.#order.reserve([key]);
+  whenDue(place: OrderPlace<OrderKey>, delivery: { run(): void }): void {
+    this.#order.whenDue(place, delivery);
   }
 
-  whenDue(place: OrderPlace<string | symbol>, delivery: { run(): void }): void {
-    this.#order.whenDue(place, delivery);
+  /** Reserves a place for putting a message into the sessions' queues. Give it to `whenQueued`. */
+  queuing({ topic }: BorrowedMessage, key: OrderKey): OrderPlace<OrderKey> {
+    return this.#queuing.reserve(keysOf(key, topic));
+  }
+
+  /** Runs `run` once the earlier messages of the place's publisher and topic are in the queues. */
+  whenQueued(place: OrderPlace<OrderKey>, run: () => void): void {
+    this.#queuing.whenDue(place, { run });
+  }
+
+  /** True if all earlier messages of this publisher, and of this topic, are in the queues. */
+  hasQueued({ topic }: BorrowedMessage, key: OrderKey): boolean {
+    return this.#queuing.idle(key) && this.#queuing.idle(topic);
+  }
+
+  /** True if a message from memory must follow one of its topic that is not in the queues yet. */
+  wouldOvertake({ topic, retain }: BorrowedMessage, key: OrderKey): boolean {
+    return (retain || !this.#queuing.idle(key)) && !this.#queuing.idle(topic);
   }
 
   /**
@@ -138,28 +150,19 @@ export class PublishOrder {
   }
 
   /**
-   * Tracks the storage write of a retained message that has already been delivered.
-   *
-   * New subscriptions wait for this write, so that they do not miss the message. Returns a function
-   * to call when the write ends. Pass the message's offset, or 0 if the write failed.
+   * Makes new subscriptions wait for a retained publish, so that they do not miss it. Returns a function
+   * to call once it is delivered and written, with its offset, or with 0 if the write failed.
    */
   writing(topic: string): (offset: Offset) => void {
-    const place = this.#enter(topic, WRITES);
-    return (offset) => place(() => this.#end = Math.max(this.#end, offset + 1));
-  }
-
-  #enter(topic: string, ...keys: readonly (string | symbol)[]): OrderSlot {
     const pending = this.#pending;
     pending.set(topic, (pending.get(topic) ?? 0) + 1);
-    const place = this.#order.reserve(keys);
-    return (work) =>
-      this.#order.whenDue(place, {
-        run() {
-          const left = pending.get(topic)! - 1;
-          if (left === 0) pending.delete(topic);
-          else pending.set(topic, left);
-          work();
-        },
+    const place = this.#order.enter(WRITES);
+    return (offset) =>
+      place(() => {
+        const left = pending.get(topic)! - 1;
+        if (left === 0) pending.delete(topic);
+        else pending.set(topic, left);
+        this.#end = Math.max(this.#end, offset + 1);
       });
   }
 
@@ -176,20 +179,21 @@ export class PublishOrder {
 
   /** True if no retained message is waiting to be stored. */
   get retainedSettled(): boolean {
-    return this.#order.idle(RETAINED) && this.#order.idle(WRITES);
+    return this.#order.idle(WRITES);
   }
 
   /**
-   * Returns undefined if the message may be delivered at once. `stores` is true if the message must
-   * first be written to storage.
+   * Reserves a message's turn, which the caller must give to `whenDue`. Returns undefined if it may be
+   * delivered at once.
+   * @param stores true if something is written for the message
    */
   publish(
-    { clientId, retain, topic }: BorrowedMessage,
+    { retain, topic }: BorrowedMessage,
     stores: boolean,
-    key: string | symbol = clientId,
-  ): OrderSlot | undefined {
-    if (retain) return this.#enter(topic, key, RETAINED);
-    return stores || !this.#order.idle(key) ? this.#order.enter(key) : undefined;
+    key: OrderKey,
+  ): OrderPlace<OrderKey> | undefined {
+    if (retain) return this.#order.reserve(keysOf(key, topic));
+    return stores || !this.#order.idle(key) ? this.#order.reserve([key]) : undefined;
   }
 
   /**
@@ -203,9 +207,8 @@ export class PublishOrder {
    * 3. A newer retained publish on `topic` follows, but its `subscribers` do not include the
    *   session. Without the extra delivery, the session would never get this newest value.
    */
-  retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
+  retained(topic: string, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;
-    this.#end = Math.max(this.#end, offset + 1);
     const others: Session[] = [];
     if (this.#newcomers.size === 0) return others;
     for (const session of subscribers) {
@@ -240,7 +243,7 @@ export class PublishOrder {
     newcomer.waiting++;
     const since = this.#sequence;
     if (!this.retainedSettled) this.hurry();
-    this.#order.enter(RETAINED, WRITES)(() => {
+    this.#order.enter(WRITES)(() => {
       if (--newcomer.waiting === 0) {
         this.#newcomers.delete(session);
         this.#hearers.delete(session);
@@ -252,4 +255,9 @@ export class PublishOrder {
       );
     });
   }
+}
+
+/** A client id that equals a topic shares its key, which only orders more than is needed. */
+function keysOf(key: OrderKey, topic: string): OrderKey[] {
+  return key === topic ? [key] : [key, topic];
 }

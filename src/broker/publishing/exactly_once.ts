@@ -259,7 +259,9 @@ export class ExactlyOnce {
         slow = undefined;
         hear();
       });
-    const overloaded = this.#store(session, exchange, message, (failure) => {
+    const patient = (channel !== undefined || !this.#hasListener(topic)) &&
+      callback.patience?.mayWait(message, channel) === true;
+    const overloaded = this.#store(session, exchange, message, patient, (failure) => {
       slow?.cancel();
       if (slow && failure) hear();
       answer(failure);
@@ -269,10 +271,18 @@ export class ExactlyOnce {
     return { overloaded, fanOut: 0 };
   }
 
+  /** A connected subscriber gets a QoS 2 message only after its writes, so those wait for no others. */
+  #hasListener(topic: string): boolean {
+    const { broadcast, shares } = this.publisher.destinations;
+    return broadcast.subscribers(topic).some(({ link }) => link) ||
+      shares.matching(topic).some(({ connected }) => connected);
+  }
+
   #store(
     session: Session,
     exchange: Qos2Exchange,
     message: BorrowedMessage,
+    patient: boolean,
     answer: (failure: StorageFailure | undefined) => void,
   ): Provider | undefined {
     const { packetId, place, bytes } = exchange;
@@ -290,6 +300,7 @@ export class ExactlyOnce {
       submitTo(place.provider, {
         rows: [{ kind: "hold", store: place.store, hold, offset: 0 }],
         bytes,
+        patient,
         settled: (failure) => {
           exchange.holding = undefined;
           if (failure === undefined) this.#expireIn(session, exchange, this.#waitMs);

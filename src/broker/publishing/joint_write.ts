@@ -77,6 +77,7 @@ export class JointWrite {
       bytes: entries.reduce((sum, { bytes }) => sum + bytes, 0),
       reach: this.#reach,
       marks: marks.length > 0 ? marks : undefined,
+      unpromised: entries.every(({ unpromised }) => unpromised),
       settled: (failure) => {
         if (failure !== undefined) this.failed();
         for (const entry of entries) {

@@ -1,5 +1,4 @@
 /** The commonest publications, which write one row and need no closure. */
-import type { OrderPlace } from "../../platform/async/in_order.ts";
 import {
   isAtBound,
   isUnwritable,
@@ -10,15 +9,21 @@ import {
 } from "../../storage/contract.ts";
 import {
   type BorrowedMessage,
-  type Message,
   type Offset,
   ownedMessage,
   recordSize,
 } from "../../storage/record.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
-import type { MemoryRecipient } from "../broadcast/log.ts";
 import { type Destination, SENT_AT_ONCE } from "../destination.ts";
-import { type Backpressure, type Pipeline, type PublishCallback, submitTo } from "./pipeline.ts";
+import { OrdinaryDelivery } from "./ordinary/delivery.ts";
+import {
+  type Accepted,
+  type Backpressure,
+  isUnpromised,
+  type Pipeline,
+  type PublishCallback,
+  submitTo,
+} from "./pipeline.ts";
 
 export type ChannelRow = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 export type LogRow = Extract<PublishRow, { kind: "append" }>;
@@ -29,6 +34,8 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
   readonly fanOut = 0;
   readonly rows: readonly [ChannelRow];
   readonly bytes: number;
+  readonly unpromised: boolean;
+  readonly patient: boolean;
 
   constructor(
     private readonly publisher: Pipeline,
@@ -39,6 +46,8 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
   ) {
     this.rows = [channelRow(channel, message)];
     this.bytes = recordSize(message);
+    this.unpromised = isUnpromised(message, callback);
+    this.patient = callback.patience?.mayWait(message, channel) === true;
   }
 
   get reach(): number {
@@ -74,22 +83,28 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   overloaded: Provider | undefined;
   readonly rows: readonly [LogRow];
   readonly bytes: number;
-  readonly #place: OrderPlace<string | symbol>;
-  /** The message to deliver. It is set once the publish is accepted. */
-  #accepted: Message | undefined;
-  #fromMemory: readonly MemoryRecipient[] | undefined;
+  readonly unpromised: boolean;
+  readonly patient: boolean;
+  readonly #delivery: OrdinaryDelivery;
+  readonly #goesAhead: boolean;
+  #isCommitted = false;
 
   constructor(
     private readonly publisher: Pipeline,
-    private readonly message: BorrowedMessage,
+    accepted: Accepted,
     private readonly audience: Audience,
     private readonly callback: PublishCallback,
     private readonly token: number,
+    private readonly home: Provider,
   ) {
-    const { broadcast, broadcastLog } = publisher.destinations;
-    this.rows = [{ kind: "append", store: broadcastLog.store, message, offset: 0 }];
-    this.bytes = recordSize(message);
-    this.#place = broadcast.order.reserve(callback.orderKey ?? message.clientId);
+    const { message } = accepted;
+    const { destinations } = publisher;
+    this.rows = [{ kind: "append", store: destinations.broadcastLog.store, message, offset: 0 }];
+    const bytes = this.bytes = recordSize(message);
+    this.#delivery = new OrdinaryDelivery(destinations, accepted, audience, callback, bytes, true);
+    this.#goesAhead = publisher.goingAhead.allows(message, callback, () => [home]);
+    this.unpromised = isUnpromised(message, callback);
+    this.patient = this.#goesAhead && callback.patience?.mayWait(message, undefined) === true;
   }
 
   get reach(): number {
@@ -100,40 +115,31 @@ export class LogRowPublication implements PublishEntry, Backpressure {
     return this.audience.recipients.length + this.audience.live.length;
   }
 
-  submit(home: Provider): this {
-    this.publisher.destinations.broadcastLog.beginWrite();
-    this.overloaded = submitTo(home, this, this.callback);
+  submit(): this {
+    const expected = this.publisher.destinations.broadcastLog.beginWrite();
+    this.overloaded = submitTo(this.home, this, this.callback);
+    if (this.#goesAhead) this.#delivery.goAhead(expected);
     return this;
   }
 
-  settled(failure: StorageFailure | undefined): void {
-    const { publisher, message, callback, token } = this;
-    const { broadcast, broadcastLog } = publisher.destinations;
-    broadcastLog.endWrite();
-    if (isAtBound(failure)) this.#fromMemory = broadcastLog.noRoom(this.audience.recipients);
-    if (failure === undefined || isAtBound(failure)) {
-      callback.taken?.(message, 0);
-      publisher.stored(undefined, message, callback, token);
-      this.#accepted = ownedMessage(message);
-    } else {
-      const home = publisher.homeOf(broadcastLog.store);
-      publisher.failed(message.topic, message.clientId, callback, token, failure, home);
-      const { offset } = this.rows[0];
-      if (offset > 0) broadcastLog.recorded(offset, message, []);
-    }
-    broadcast.order.whenDue(this.#place, this);
+  committed(): void {
+    this.#isCommitted = true;
+    this.publisher.destinations.broadcastLog.endWrite();
+    if (this.#goesAhead) this.#delivery.written(this.rows[0].offset);
   }
 
-  /** Delivers the message, once the client's earlier publishes have been delivered. */
-  run(): void {
-    const message = this.#accepted;
-    if (message === undefined) return;
-    const { bytes, audience } = this;
-    const { broadcast, broadcastLog } = this.publisher.destinations;
-    const { offset } = this.rows[0];
-    if (offset > 0) broadcastLog.recorded(offset, message, audience.recipients, bytes);
-    broadcast.deliver(message, audience.live, bytes);
-    this.#fromMemory?.forEach((each) => each.offer(message, false));
+  settled(failure: StorageFailure | undefined): void {
+    const { publisher, callback, token, rows: [{ message, offset }] } = this;
+    const { broadcastLog } = publisher.destinations;
+    if (!this.#isCommitted) broadcastLog.endWrite();
+    if (failure !== undefined && !isAtBound(failure)) {
+      publisher.failed(message.topic, message.clientId, callback, token, failure, this.home);
+      return this.#delivery.refused(offset);
+    }
+    const fromMemory = failure && broadcastLog.noRoom(this.#delivery.owed);
+    callback.taken?.(message, 0);
+    publisher.stored(undefined, message, callback, token);
+    this.#delivery.written(offset, fromMemory);
   }
 }
 

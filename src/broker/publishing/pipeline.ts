@@ -22,6 +22,8 @@ import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
 import type { Copies, Sending } from "./copies.ts";
+import type { GoingAhead } from "./ordinary/going_ahead.ts";
+import type { Patience } from "./patience.ts";
 import type { PublisherPace } from "./direct/pace.ts";
 import type { UnansweredPublishes } from "./unanswered.ts";
 import type { JointWrite } from "./joint_write.ts";
@@ -71,6 +73,12 @@ export interface PublishCallback {
   readonly reached?: WeakSet<object>;
   /** True if the sender of a publish at QoS 0 is told nothing of its result, as in MQTT. */
   readonly silentAtQos0?: boolean;
+  /** True if the publisher asks for no durability, although it may be told the result. */
+  readonly unpromised?: boolean;
+  /** True if no subscriber may get the message before it is stored. */
+  readonly storesFirst?: true;
+  /** Set by a client's own connection, whose publishes may wait to share a commit. */
+  readonly patience?: Patience | undefined;
   /** Returns the mark with which `provider` notes that it has stored a bridged record. */
   readonly markIn?: ((provider: Provider) => NoteMark | undefined) | undefined;
   /** The user and the address are recorded if the publish is refused. */
@@ -119,6 +127,11 @@ export interface Backpressure {
 
 export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 };
 
+/** Returns true if nobody is promised that the message is on disk. */
+export function isUnpromised({ qos }: BorrowedMessage, callback: PublishCallback): boolean {
+  return callback.unpromised === true || qos === 0 && callback.silentAtQos0 === true;
+}
+
 /** Returns the provider if it is overloaded now. */
 export function submitTo(
   provider: Provider,
@@ -131,7 +144,10 @@ export function submitTo(
   return provider.accepting ? undefined : provider;
 }
 
-/** It is a class, because an object literal with a getter is slow to make. */
+/**
+ * A mark is a promise to the bridge, whatever the message's QoS. This is a class, because an object
+ * literal with a getter is slow to make.
+ */
 class MarkedEntry implements PublishEntry {
   readonly rows: PublishEntry["rows"];
   readonly bytes: number;
@@ -145,6 +161,10 @@ class MarkedEntry implements PublishEntry {
 
   get reach(): number | undefined {
     return this.entry.reach;
+  }
+
+  committed(): void {
+    this.entry.committed?.();
   }
 
   settled(failure: StorageFailure | undefined): void {
@@ -184,6 +204,7 @@ export interface Destinations {
 export interface Pipeline {
   readonly destinations: Destinations;
   readonly values: ValueWrites;
+  readonly goingAhead: GoingAhead;
   homeOf(store: { readonly channel: string }): Provider;
   countUnmatched(): void;
   stored(

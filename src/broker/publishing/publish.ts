@@ -27,6 +27,7 @@ import { type Copies, type Copying, NO_COPIES, type Release, type Rights } from 
 import { DirectWay } from "./direct/direct_way.ts";
 import { messageOf } from "./messages.ts";
 import { ChannelRowPublication, LogRowPublication } from "./one_row.ts";
+import { GoingAhead } from "./ordinary/going_ahead.ts";
 import {
   type Accepted,
   type AcceptedMessage,
@@ -40,6 +41,7 @@ import {
 } from "./pipeline.ts";
 import { BroadcastPublication } from "./general/broadcast_publication.ts";
 import { ChannelPublication } from "./general/channel_publication.ts";
+import { Patience } from "./patience.ts";
 import type { UnansweredPublishes } from "./unanswered.ts";
 import { ValueWrites } from "./value_writes.ts";
 import { WriteProbes } from "./write_probes.ts";
@@ -107,17 +109,24 @@ export class Publisher implements Pipeline {
   certificates: CertificateKeeper | undefined;
   claimed: Pick<ClaimedRetained, "removalBy" | "noteRetainedJob"> | undefined;
   readonly direct: DirectWay;
+  readonly goingAhead: GoingAhead;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
   readonly #probes = new Map<Provider, WriteProbes>();
 
   constructor(protected readonly context: Context, readonly destinations: Destinations) {
     this.#logHome = this.homeOf(destinations.broadcastLog.store);
+    this.goingAhead = new GoingAhead(context.clock);
     this.direct = new DirectWay(context, this, this.#logHome);
   }
 
   observe(observer: PublishObserver): void {
     this.#observer = observer;
+  }
+
+  /** Returns the `patience` for the callback of one connection. */
+  newPatience(): Patience {
+    return new Patience(this.context.clock, this.destinations.broadcast.order);
   }
 
   /** Returns true if another payload without the RETAIN flag is known to have followed a message. */
@@ -368,18 +377,19 @@ export class Publisher implements Pipeline {
     if (isPlain && !message.retain && subscribers.length > 0) {
       const audience = broadcast.audience(message, subscribers);
       if (audience.recipients.length > 0 && order.isOpen) {
-        return new LogRowPublication(this, message, audience, callback, token).submit(
-          this.#logHome,
-        );
+        const home = this.#logHome;
+        return new LogRowPublication(this, accepted, audience, callback, token, home).submit();
       }
-      if (audience.recipients.length === 0 && order.isIdle(callback.orderKey ?? message.clientId)) {
+      const key = callback.orderKey ?? message.clientId;
+      const isInOrder = order.isIdle(key) && !order.wouldOvertake(message, key);
+      if (audience.recipients.length === 0 && isInOrder) {
         callback.taken?.(message, 0);
         this.stored(undefined, message, callback, token);
         broadcast.deliverBorrowed(message, subscribers);
         return { overloaded: undefined, fanOut: subscribers.length, payloadFree: true };
       }
     }
-    return new BroadcastPublication(this, accepted, callback, token).submit(release);
+    return new BroadcastPublication(this, accepted, callback, token, !!release).submit(release);
   }
 
   /**
@@ -451,6 +461,7 @@ export class Publisher implements Pipeline {
     if (message.retain && channel?.kind === "append") channel.storedRetained(message.topic);
     if (setsValue(channel, message.retain) && !callback.retrying) this.valueStored?.(message.topic);
     this.#observer?.published(message, clientId, callback.isAmqp);
+    if (channel === undefined && message.qos > 0) this.goingAhead.stored(message.topic, clientId);
     const { withheld } = callback;
     callback.answered(token, withheld && this.#overtakingValue(withheld, channel, message));
   }
@@ -479,6 +490,7 @@ export class Publisher implements Pipeline {
     home: Provider,
     passedOn = false,
   ) {
+    this.goingAhead.refused(topic, clientId);
     const refusal = { ...writeRefusal(failure, home, topic), ...passedOn && { passedOn } };
     this.refuse({ topic }, clientId, callback, token, refusal);
   }

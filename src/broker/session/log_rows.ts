@@ -155,6 +155,12 @@ export class LogRows implements WindowSource {
     return entry;
   }
 
+  /** True if a delivery can take the packet identifier of `offset` without storing a row first. */
+  isFree(offset: Offset): boolean {
+    const packetId = this.session.outbox.window.idOf(offset);
+    return packetId !== undefined && !this.#staleRows?.has(packetId);
+  }
+
   reserveRow(): void {
     this.#reserved++;
   }
@@ -172,6 +178,15 @@ export class LogRows implements WindowSource {
     this.#unwritten++;
     this.#out.set(entry.packetId, { entry, group: undefined });
     this.writer.put(row(entry, undefined, "sent"));
+  }
+
+  /** Like `adopt`, for a delivery that has been acknowledged meanwhile. */
+  adoptAcknowledged(): void {
+    this.#reserved--;
+    this.#unwritten++;
+    this.writer.changes.acknowledged++;
+    this.writer.touch();
+    this.#storeIfBlocking();
   }
 
   /** Tracks a delivery that was loaded at startup, and is already in the session's window. */
@@ -233,9 +248,13 @@ export class LogRows implements WindowSource {
       }
       writer.touch();
     }
+    this.#storeIfBlocking();
+  }
+
+  #storeIfBlocking(): void {
     // The direct way waits for no room. With a Receive Maximum of 1, it would never find any again.
     const blocksDirectWay = this.session.outbox.ackDelay !== undefined && this.full;
-    if (this.#wanted || blocksDirectWay) writer.flushSoon();
+    if (this.#wanted || blocksDirectWay) this.writer.flushSoon();
   }
 
   received(entry: WindowEntry, proceed: () => void): void {

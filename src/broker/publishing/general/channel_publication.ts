@@ -47,6 +47,7 @@ export class ChannelPublication extends GeneralPublication {
     this.logRow = this.recipients.length === 0
       ? undefined
       : copyRow(publisher.destinations.broadcastLog, message);
+    this.patient = message.qos < 2 && this.mayWait();
   }
 
   protected override requiredStored(): void {
@@ -60,13 +61,18 @@ export class ChannelPublication extends GeneralPublication {
   }
 
   protected refused(passedOn: boolean): void {
+    // Another provider may have stored the log row anyway. It is reported with no recipients.
+    const { logRow } = this;
+    if (logRow !== undefined && logRow.offset > 0) {
+      this.publisher.destinations.broadcastLog.recorded(logRow.offset, logRow.message, []);
+    }
     if (passedOn) passOn(this.destination, this.message);
   }
 
-  protected answered(logged: boolean): void {
+  protected answered(): void {
     const { broadcastLog } = this.publisher.destinations;
-    const row = this.logRow!;
-    if (logged) {
+    const row = this.logRow;
+    if (row !== undefined && row.offset > 0) {
       broadcastLog.recorded(row.offset, ownedMessage(row.message), this.recipients, this.bytes);
     }
     this.fromMemory?.forEach((each) => each.offer(ownedMessage(this.message), true));

@@ -10,13 +10,14 @@ import {
   type PublishRow,
   type StorageFailure,
 } from "../../../storage/contract.ts";
-import { type BorrowedMessage, recordSize } from "../../../storage/record.ts";
+import { type BorrowedMessage, type Offset, recordSize } from "../../../storage/record.ts";
 import type { MemoryRecipient, Recipient } from "../../broadcast/log.ts";
 import type { Release } from "../copies.ts";
 import type { ChannelRow, LogRow } from "../one_row.ts";
 import {
   type Accepted,
   type Backpressure,
+  isUnpromised,
   type Pipeline,
   type PublishCallback,
   submitTo,
@@ -43,6 +44,10 @@ export abstract class GeneralPublication implements Backpressure {
   protected readonly bytes: number;
   /** True if a retained message is handed to storage before any later SUBSCRIBE is handled. */
   protected retainsAtOnce = false;
+  /** True if the writes may wait for others. */
+  protected patient = false;
+  /** The offset that `logRow` should get. It is 0 until that row is submitted. */
+  protected expectedOffset: Offset = 0;
   /** The recipients that get the message from memory, because `logRow` found no room. */
   protected fromMemory: readonly MemoryRecipient[] | undefined;
   /** The recipients that lose the message for that reason, unless the publish is refused. */
@@ -86,9 +91,16 @@ export abstract class GeneralPublication implements Backpressure {
     return channel === undefined && subscribers.length === 0 && groups.length === 0;
   }
 
+  protected mayWait(): boolean {
+    return this.callback.patience?.mayWait(this.message, this.accepted.channel) === true;
+  }
+
+  /** Called for rows that are stored, and now wait for their flush. */
+  protected committed(_rows: readonly PublishRow[]): void {}
+  protected logHasNoRoom(): void {}
   protected requiredStored(): void {}
-  /** Delivers the message after the acknowledgement. `logged` is true if `logRow` was stored. */
-  protected abstract answered(logged: boolean): void;
+  /** Delivers the message after the acknowledgement. */
+  protected abstract answered(): void;
   /** If `passedOn` is true, the message is still sent to the connected subscribers. */
   protected abstract refused(passedOn: boolean): void;
   protected abstract passesOn(failure: StorageFailure): boolean;
@@ -116,10 +128,17 @@ export abstract class GeneralPublication implements Backpressure {
     for (const { provider, rows, bytes, unstored } of this.accepted.copies) {
       if (unstored === undefined) continue;
       // These rows get no mark, because the publish may still be refused when they are stored.
-      this.#enter(provider, rows, bytes, (failure) => {
-        if (failure !== undefined) unstored();
-        this.#done(undefined);
-      }, { joint: this.callback.joint });
+      this.#enter(
+        provider,
+        rows,
+        bytes,
+        (failure) => {
+          if (failure !== undefined) unstored();
+          this.#done(undefined);
+        },
+        undefined,
+        { joint: this.callback.joint },
+      );
     }
     this.#done(undefined);
     return this;
@@ -175,6 +194,7 @@ export abstract class GeneralPublication implements Backpressure {
     const { broadcastLog } = publisher.destinations;
     this.fromMemory = broadcastLog.noRoom(recipients, this.#losers = []);
     const others = subscribers.length + groups.length - recipients.length + this.fromMemory.length;
+    this.logHasNoRoom();
     // An AMQP publisher is itself the first of the copies.
     if (this.required !== undefined || others > 0 || copies.length > 1) return;
     this.callback.reachedNobody?.(publisher.homeOf(broadcastLog.store));
@@ -190,7 +210,9 @@ export abstract class GeneralPublication implements Backpressure {
   }
 
   #alone(part: ProviderRows, write: ValueWrite | undefined): void {
-    this.#enter(part.home, part.rows, part.bytes, (failure) => this.#settled(part, write, failure));
+    const { home, rows, bytes } = part;
+    const committed = this.message.retain ? () => this.committed(rows) : undefined;
+    this.#enter(home, rows, bytes, (failure) => this.#settled(part, write, failure), committed);
   }
 
   #settled(
@@ -223,10 +245,15 @@ export abstract class GeneralPublication implements Backpressure {
     settled: (failure: StorageFailure | undefined) => void,
   ): void {
     const { broadcastLog } = this.publisher.destinations;
-    broadcastLog.beginWrite();
+    this.expectedOffset = broadcastLog.beginWrite();
+    let isCommitted = false;
     this.#enter(home, rows, bytes, (failure) => {
-      broadcastLog.endWrite();
+      if (!isCommitted) broadcastLog.endWrite();
       settled(failure);
+    }, () => {
+      isCommitted = true;
+      broadcastLog.endWrite();
+      this.committed(rows);
     });
   }
 
@@ -235,10 +262,13 @@ export abstract class GeneralPublication implements Backpressure {
     rows: readonly PublishRow[],
     bytes: number,
     settled: (failure: StorageFailure | undefined) => void,
+    committed?: () => void,
     how: Pick<PublishCallback, "joint" | "markIn"> = this.callback,
   ): void {
     this.#pending++;
-    const entry = { rows, bytes, reach: this.reach, settled };
+    const { reach, patient } = this;
+    const unpromised = isUnpromised(this.message, this.callback);
+    const entry = { rows, bytes, reach, unpromised, patient, committed, settled };
     this.overloaded = submitTo(home, entry, how) ?? this.overloaded;
   }
 
@@ -274,11 +304,6 @@ export abstract class GeneralPublication implements Backpressure {
       if (this.#written.length > 0) this.callback.partlyStored?.();
       const { callback, token } = this;
       publisher.failed(topic, clientId, callback, token, this.#failure, this.#failedIn!, passedOn);
-      // Another provider may have stored the log row anyway. Report it with no recipients.
-      const { logRow } = this;
-      if (logRow !== undefined && logRow.offset > 0) {
-        publisher.destinations.broadcastLog.recorded(logRow.offset, logRow.message, []);
-      }
       this.refused(passedOn);
       return;
     }
@@ -286,7 +311,7 @@ export abstract class GeneralPublication implements Backpressure {
     this.#losers?.forEach((each) => each.reportLoss?.());
     if (this.callback.taken !== undefined) this.#reportTaken();
     publisher.stored(this.accepted.channel, this.message, this.callback, this.token);
-    this.answered((this.logRow?.offset ?? 0) > 0);
+    this.answered();
   }
 
   #reportTaken(): void {

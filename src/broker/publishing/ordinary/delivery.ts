@@ -1,0 +1,250 @@
+import type { OrderPlace } from "../../../platform/async/in_order.ts";
+import { type Message, type Offset, ownedMessage } from "../../../storage/record.ts";
+import { isAlert } from "../../../topics/filter.ts";
+import type { Audience } from "../../broadcast/broadcast.ts";
+import type { MemoryRecipient, Recipient } from "../../broadcast/log.ts";
+import { type LogReader, logReaders } from "../../broadcast/log_reader.ts";
+import type { OrderKey } from "../../broadcast/publish_order.ts";
+import { Outgoing } from "../../session/outgoing.ts";
+import type { Session } from "../../session/session.ts";
+import type { ShareGroup } from "../../share/group.ts";
+import type { Accepted, Destinations, PublishCallback } from "../pipeline.ts";
+import { AheadDelivery } from "./ahead_delivery.ts";
+
+const NOBODY: readonly never[] = [];
+
+/**
+ * Takes one message on an ordinary topic to its subscribers, in two steps:
+ *
+ * 1. At its turn in the `PublishOrder`, it is sent to the connected ones.
+ * 2. Once it is in the broadcast log, it is queued for the durable ones that have not got it.
+ *
+ * Without `goAhead`, both steps follow `written`. The publisher's answer is not its concern.
+ */
+export class OrdinaryDelivery {
+  /** The sessions and groups for which the message is stored, and that have not got it yet. */
+  owed: readonly Recipient[];
+  readonly #keeping: readonly ShareGroup[];
+  readonly #key: OrderKey;
+  /** Undefined if the message need not wait for its turn. */
+  readonly #turn: OrderPlace<OrderKey> | undefined;
+  #message: Message | undefined;
+  #state: "accepted" | "in line" | "sent" = "accepted";
+  #outcome: "written" | "refused" | undefined;
+  /** The offset in the log, or 0. It is only expected while there is no outcome. */
+  #offset: Offset = 0;
+  #fromMemory: readonly MemoryRecipient[] | undefined;
+  #ahead: AheadDelivery[] | undefined;
+  /** The sessions that count the message as coming, and its place in the order of the second step. */
+  #awaiting: { readonly readers: readonly LogReader[]; place: OrderPlace<OrderKey> } | undefined;
+  #retainedOffset: Offset | undefined;
+  #valueWritten: ((offset: Offset) => void) | undefined;
+
+  /** @param stores false if nothing is written for the message, unless it is retained */
+  constructor(
+    private readonly destinations: Destinations,
+    private readonly accepted: Accepted,
+    private readonly audience: Audience,
+    private readonly callback: PublishCallback,
+    private readonly bytes: number,
+    stores: boolean,
+  ) {
+    const { message, groups } = accepted;
+    const { order } = destinations.broadcast;
+    this.#keeping = groups.length === 0 ? NOBODY : groups.filter((group) => group.keeps(message));
+    this.owed = this.#keeping.length === 0
+      ? audience.recipients
+      : [...audience.recipients, ...this.#keeping];
+    this.#key = callback.orderKey ?? message.clientId;
+    this.#turn = order.publish(message, stores || this.owed.length > 0, this.#key);
+    if (message.retain) this.#valueWritten = order.writing(message.topic);
+  }
+
+  get hasTurn(): boolean {
+    return this.#turn !== undefined;
+  }
+
+  /** True until the message has gone to the connected subscribers. */
+  get isUnsent(): boolean {
+    return this.#state !== "sent";
+  }
+
+  /** @param expected the offset that the log should give the message, or 0 if none can be told */
+  goAhead(expected: Offset): void {
+    if (this.#outcome !== undefined) return;
+    this.#offset = expected;
+    this.#getInLine();
+  }
+
+  /**
+   * Says that the log has the message at `offset`, or will not get it if that is 0. Only the first
+   * outcome counts.
+   * @param fromMemory those of `owed` that get it all the same, although the log had no room
+   */
+  written(offset: Offset, fromMemory?: readonly MemoryRecipient[]): void {
+    if (this.#outcome !== undefined) return;
+    this.#fromMemory = fromMemory;
+    this.#end("written", offset);
+  }
+
+  /** @param offset where the log has the message all the same, or 0 */
+  refused(offset: Offset): void {
+    if (this.#outcome !== undefined) return;
+    if (offset > 0) this.destinations.broadcastLog.recorded(offset, this.accepted.message, []);
+    this.#end("refused", 0);
+  }
+
+  /** Says where the retained store has the message, or 0 if it has not. */
+  retained(offset: Offset): void {
+    this.#retainedOffset ??= offset;
+    this.#endRetaining();
+  }
+
+  #end(outcome: "written" | "refused", offset: Offset): void {
+    this.#outcome = outcome;
+    this.#offset = offset;
+    if (this.#state === "accepted") this.#getInLine();
+    else if (this.#awaiting !== undefined) this.#queueInOrder();
+  }
+
+  #getInLine(): void {
+    const { message, subscribers, groups } = this.accepted;
+    // A reading that only goes into a table needs no copy. A retained one may find a new subscriber.
+    const isWanted = subscribers.length > 0 || groups.length > 0 || message.retain;
+    if (isWanted && this.#outcome !== "refused") this.#message = ownedMessage(message);
+    this.#state = "in line";
+    if (this.#turn === undefined) this.run();
+    else this.destinations.broadcast.order.whenDue(this.#turn, this);
+  }
+
+  /** The first step. */
+  run(): void {
+    this.#state = "sent";
+    const message = this.#message;
+    try {
+      if (message === undefined || this.#outcome === "refused") return;
+      this.#sendLive(message);
+      if (this.owed.length === 0) return;
+      const { order } = this.destinations.broadcast;
+      if (this.#outcome !== undefined && order.hasQueued(message, this.#key)) this.#queue();
+      else this.#await(message);
+    } finally {
+      this.#endRetaining();
+    }
+  }
+
+  #endRetaining(): void {
+    const ended = this.#valueWritten;
+    if (ended === undefined || this.isUnsent || this.#retainedOffset === undefined) return;
+    this.#valueWritten = undefined;
+    ended(this.#retainedOffset);
+  }
+
+  #sendLive(message: Message): void {
+    const { broadcast, broadcast: { order } } = this.destinations;
+    const { reached } = this.callback;
+    const subscribers = unreached(this.accepted.subscribers, reached);
+    // An alert that `max_bytes` keeps out of the log still reaches all who are connected.
+    const toAll = this.#outcome === "written" && this.#offset === 0 && isAlert(message.topic);
+    if (toAll) this.#fromMemory = undefined;
+    const live = toAll ? subscribers : unreached(this.audience.live, reached);
+    const groups = this.#liveGroups(toAll);
+    if (reached) live.forEach(({ link }) => link && reached.add(link));
+    if (order.wouldOvertake(message, this.#key)) this.#sendBehindLog(message, live, groups);
+    else this.#offer(message, live, groups);
+    if (message.retain) broadcast.deliver(message, order.retained(message.topic, subscribers));
+  }
+
+  #liveGroups(toAll: boolean): readonly ShareGroup[] {
+    const { accepted: { groups }, callback: { reached } } = this;
+    if (groups.length === 0) return groups;
+    const live = groups.filter((group) =>
+      (toAll || !this.#keeping.includes(group)) && !reached?.has(group)
+    );
+    for (const group of live) reached?.add(group);
+    return live;
+  }
+
+  #offer(message: Message, live: readonly Session[], groups: readonly ShareGroup[]): void {
+    this.destinations.broadcast.deliver(message, live, this.bytes);
+    for (const group of groups) group.offer(message, false);
+  }
+
+  /** Those who may still get an older message of the topic from the log get this one after it. */
+  #sendBehindLog(message: Message, live: readonly Session[], groups: readonly ShareGroup[]): void {
+    const { order } = this.destinations.broadcast;
+    const { now = [], later = [] } = Object.groupBy(
+      live,
+      (session) => session.link && logReaders.of(session)?.coming ? "later" : "now",
+    );
+    this.#offer(message, now, NOBODY);
+    if (later.length === 0 && groups.length === 0) return;
+    const readers = later.map((session) => logReaders.of(session)!);
+    for (const reader of readers) reader.coming++;
+    order.whenQueued(order.queuing(message, this.#key), () => {
+      for (const reader of readers) reader.coming--;
+      this.#offer(message, later, groups);
+    });
+    if (message.qos === 0) order.hurry();
+    else order.endSharing();
+  }
+
+  /** Sends the message to the durable sessions that can take it now. The others wait for the log. */
+  #await(message: Message): void {
+    const { order } = this.destinations.broadcast;
+    const readers = this.#sendAhead(message);
+    let holdsUp = this.#keeping.some(({ connected }) => connected);
+    for (const reader of readers) {
+      reader.coming++;
+      holdsUp ||= reader.session.link !== undefined;
+    }
+    this.#awaiting = { readers, place: order.queuing(message, this.#key) };
+    if (this.#outcome !== undefined) this.#queueInOrder();
+    else if (holdsUp) order.endSharing();
+  }
+
+  /** Returns the sessions that have not got the message. */
+  #sendAhead(message: Message): readonly LogReader[] {
+    const { recipients } = this.audience;
+    // A later attempt leaves out only those that have got the message from memory.
+    const mayGo = this.#outcome === undefined && this.#offset > 0 && !this.callback.reached;
+    if (!mayGo || !recipients.some(({ session }) => session.link)) return recipients;
+    const outgoing = new Outgoing(message, this.#offset, this.bytes);
+    outgoing.atOnce = true;
+    const left: LogReader[] = [];
+    for (const reader of recipients) {
+      const delivery = reader.session.link && AheadDelivery.begin(reader, outgoing);
+      if (delivery === undefined) left.push(reader);
+      else (this.#ahead ??= []).push(delivery);
+    }
+    this.owed = this.#keeping.length === 0 ? left : [...left, ...this.#keeping];
+    return left;
+  }
+
+  #queueInOrder(): void {
+    const { readers, place } = this.#awaiting!;
+    this.destinations.broadcast.order.whenQueued(place, () => {
+      for (const reader of readers) reader.coming--;
+      this.#queue();
+    });
+  }
+
+  /** The second step. */
+  #queue(): void {
+    const message = this.#message!;
+    const ahead = this.#ahead;
+    if (this.#offset > 0) {
+      const recipients = ahead === undefined ? this.owed : [...ahead, ...this.owed];
+      this.destinations.broadcastLog.recorded(this.#offset, message, recipients, this.bytes);
+    } else ahead?.forEach((delivery) => delivery.unstored());
+    this.#fromMemory?.forEach((each) => each.offer(message, false));
+  }
+}
+
+/** A new connection counts as unreached, because it may have read the older retained message. */
+function unreached(
+  sessions: readonly Session[],
+  reached: WeakSet<object> | undefined,
+): readonly Session[] {
+  return reached ? sessions.filter(({ link }) => !(link && reached.has(link))) : sessions;
+}
