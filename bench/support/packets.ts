@@ -18,11 +18,13 @@ export interface ConnectWish {
   /** Leaves `TCP_NODELAY` off, as most client libraries do. */
   readonly nagle?: boolean;
   readonly login?: { readonly user: string; readonly password: string };
+  /** The topic of a Will that says "offline", retained and at QoS 1. */
+  readonly willTopic?: string;
 }
 
 export function connectPacket(wish: ConnectWish): Uint8Array<ArrayBuffer> {
-  const { level, clientId, expiry = 0, receiveMaximum, login } = wish;
-  const flags = (expiry === 0 ? 0x02 : 0) | (login ? 0xc0 : 0);
+  const { level, clientId, expiry = 0, receiveMaximum, login, willTopic } = wish;
+  const flags = (expiry === 0 ? 0x02 : 0) | (login ? 0xc0 : 0) | (willTopic ? 0x2c : 0);
   const body = [0, 4, 0x4d, 0x51, 0x54, 0x54, level, flags, 0, 0];
   if (level === 5) {
     const properties = expiry === 0 ? [] : [0x11, ...fourBytes(expiry)];
@@ -31,11 +33,18 @@ export function connectPacket(wish: ConnectWish): Uint8Array<ArrayBuffer> {
     }
     body.push(properties.length, ...properties);
   }
-  for (const text of login ? [clientId, login.user, login.password] : [clientId]) {
-    const bytes = encoder.encode(text);
-    body.push(bytes.length >> 8, bytes.length & 0xff, ...bytes);
+  body.push(...withLength(clientId));
+  if (willTopic) {
+    if (level === 5) body.push(0);
+    body.push(...withLength(willTopic), ...withLength("offline"));
   }
+  if (login) body.push(...withLength(login.user), ...withLength(login.password));
   return Uint8Array.from([0x10, ...remainingLength(body.length), ...body]);
+}
+
+function withLength(text: string): number[] {
+  const bytes = encoder.encode(text);
+  return [bytes.length >> 8, bytes.length & 0xff, ...bytes];
 }
 
 function fourBytes(value: number): number[] {

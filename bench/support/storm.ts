@@ -1,6 +1,7 @@
 /**
- * A reconnect storm: many durable sessions lose their connections at one moment and connect again at
- * once, while publishers go on. Every acknowledged publish is accounted for: those to the `log` channel
+ * A reconnect storm: many new durable sessions, each with a Will and a subscription, connect at once.
+ * Later they lose their connections at one moment and connect again at once. Publishers send all the
+ * while. Every acknowledged publish is accounted for: those to the `log` channel
  * by a durable subscriber that stays connected, those to a device by that device's session, and those to
  * `shared` by every hundredth session, all of which read that channel with a filter of their own.
  */
@@ -31,7 +32,8 @@ export interface Spread {
 export interface StormResult {
   readonly before: Spread;
   readonly during: Spread;
-  /** From the first byte of the connection to CONNACK. */
+  /** From the opening of the socket to the CONNACK, for the new sessions and for their return. */
+  readonly firstConnack: Spread;
   readonly connack: Spread;
   /** From the cut to the last CONNACK. */
   readonly lengthMs: number;
@@ -50,8 +52,6 @@ export const STORM_CHANNELS = "log:\n  type: append\nshared:\n  type: append";
 const PUBLISH = 3;
 const PUBACK = 4;
 const EXPIRY_S = 3_600;
-/** Connections being opened at a time while nobody measures. */
-const ABREAST = 100;
 /** Every so many publishes, one goes to a device, and one to the channel that sessions share. */
 const DEVICE_EVERY = 10;
 const SHARED_EVERY = 20;
@@ -75,6 +75,9 @@ export async function runStorm(options: StormOptions): Promise<StormResult> {
 /** Who is owed a message: a session, or the subscriber of the log. */
 class Reader {
   client: BenchClient | undefined;
+  /** How long the last CONNACK took. */
+  connackMs = 0;
+  isSubscribed = false;
   /** Resolves when the present connection is gone, its descriptor with it. */
   ended: Promise<void> = Promise.resolve();
   /** Payloads of acknowledged publishes that have not arrived. */
@@ -90,11 +93,14 @@ class Reader {
 
   /** Connects; `subscribe` waits for the SUBACK. Answers whether the session was there. */
   async open(port: number, subscribe: boolean): Promise<boolean> {
+    const from = performance.now();
     const client = await BenchClient.open(port, {
       level: 5,
       clientId: this.clientId,
       expiry: EXPIRY_S,
+      willTopic: `status/${this.clientId}`,
     });
+    this.connackMs = performance.now() - from;
     this.client = client;
     let granted: (() => void) | undefined;
     const subscribed = new Promise<void>((resolve) => granted = resolve);
@@ -113,6 +119,7 @@ class Reader {
     if (subscribe) {
       await client.write(subscribePacket(5, this.filter, 1));
       await subscribed;
+      this.isSubscribed = true;
     }
     return client.sessionPresent;
   }
@@ -166,10 +173,10 @@ class Storm {
 
   async run(): Promise<StormResult> {
     const { options } = this;
-    await this.#all(ABREAST, (session) => session.open(options.port, true));
     await this.#log.open(options.port, true);
     await this.#openPublishers();
     const publishing = this.#pace(options.rate);
+    const { connack: firstConnack } = await this.#connectAll(true);
     await this.#pause(options.beforeMs / 3);
     this.#measured = 0;
     await this.#pause(options.beforeMs);
@@ -181,14 +188,7 @@ class Storm {
     // Twice the descriptors would be needed otherwise.
     await Promise.all(this.#sessions.map(({ ended }) => ended));
     const cut = performance.now();
-    const connacks = new Float64Array(options.sessions);
-    let resumed = 0;
-    let answered = 0;
-    await this.#all(options.sessions, async (session) => {
-      const from = performance.now();
-      if (await session.open(options.port, false)) resumed++;
-      connacks[answered++] = performance.now() - from;
-    });
+    const { connack, resumed } = await this.#connectAll(false);
     const lengthMs = performance.now() - cut;
     await this.#until(() => this.#owed() === 0, 200);
     const during = this.#takeSpread();
@@ -199,7 +199,8 @@ class Storm {
     return {
       before,
       during,
-      connack: spread(connacks),
+      firstConnack,
+      connack,
       lengthMs,
       caughtUpMs,
       resumed,
@@ -209,14 +210,13 @@ class Storm {
     };
   }
 
-  /** `work` for every session, so many at a time. */
-  async #all(abreast: number, work: (session: Reader) => Promise<unknown>): Promise<void> {
-    let next = 0;
-    const worker = async () => {
-      while (next < this.#sessions.length) await work(this.#sessions[next++]);
+  async #connectAll(subscribe: boolean): Promise<{ connack: Spread; resumed: number }> {
+    const opened = this.#sessions.map((session) => session.open(this.options.port, subscribe));
+    const present = await Promise.race([Promise.all(opened), this.#failed]);
+    return {
+      connack: spread(Float64Array.from(this.#sessions, ({ connackMs }) => connackMs)),
+      resumed: present.filter((isPresent) => isPresent).length,
     };
-    const workers = Array.from({ length: Math.min(abreast, this.#sessions.length) }, worker);
-    await Promise.race([Promise.all(workers), this.#failed]);
   }
 
   async #openPublishers(): Promise<void> {
@@ -264,11 +264,13 @@ class Storm {
   }
 
   #target(number: number): { readonly topic: string; readonly owed: readonly Reader[] } {
-    if (number % SHARED_EVERY === 1) return { topic: `shared/${number}`, owed: this.#sharers };
+    if (number % SHARED_EVERY === 1) {
+      return { topic: `shared/${number}`, owed: onlySubscribed(this.#sharers) };
+    }
     if (number % DEVICE_EVERY === 0) {
       const device = Math.floor(Math.random() * this.#sessions.length);
       const session = this.#sessions[device];
-      const owed = device % READERS_EVERY === 0 ? [] : [session];
+      const owed = device % READERS_EVERY === 0 ? [] : onlySubscribed([session]);
       return { topic: `device/${device}/command`, owed };
     }
     return { topic: `log/${number % 100}`, owed: [this.#log] };
@@ -303,6 +305,10 @@ class Storm {
     this.#publishing = false;
     for (const { client } of [...this.#sessions, this.#log, ...this.#publishers]) client?.close();
   }
+}
+
+function onlySubscribed(readers: readonly Reader[]): Reader[] {
+  return readers.filter(({ isSubscribed }) => isSubscribed);
 }
 
 function spread(values: Float64Array): Spread {
