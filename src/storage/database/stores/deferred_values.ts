@@ -48,7 +48,6 @@ export class DatabaseDeferredValues implements DeferredValues {
     this.store.state.prefixes?.add(topic);
     const older = this.#values.get(topic);
     const replaced = older !== undefined && this.writes.withdraw(older.entry);
-    if (!replaced) this.#unknown.add(topic);
     const record = { offset: this.#nextOffset++, message };
     const offsets = [record.offset];
     const row = { kind: "retain" as const, store: this.store, message, offset: 0 };
@@ -57,6 +56,9 @@ export class DatabaseDeferredValues implements DeferredValues {
       if (this.get(topic) === record) {
         this.#values.delete(topic);
         this.#unknown.delete(topic);
+      } else if (this.#values.has(topic)) {
+        // The newer value may have been counted already, while this one waited for a flush.
+        this.#lookUp(topic);
       }
       if (failure === undefined) offsets.push(row.offset);
       else lost(failure);
@@ -65,7 +67,12 @@ export class DatabaseDeferredValues implements DeferredValues {
     const entry: PublishEntry = { rows: [row], bytes, deferred: true, settled };
     this.#values.set(topic, { record, entry, offsets });
     this.writes.submit(entry);
-    if (!replaced && !this.#counting) void this.#countAdded();
+    if (!replaced) this.#lookUp(topic);
+  }
+
+  #lookUp(topic: string): void {
+    this.#unknown.add(topic);
+    if (!this.#counting) void this.#countAdded();
   }
 
   async #countAdded(): Promise<void> {
