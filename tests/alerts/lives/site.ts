@@ -112,12 +112,11 @@ export class GatewayAndCentre implements AsyncDisposable {
     const { kind } = this;
     this.#held.defer(() => Deno.removeSync(this.#directory, { recursive: true }));
     this.#writeUsers();
-    const common = { ...TABLES, acknowledge: "committed" } as const;
-    const centre = this.#held.use(await kind.start({ ...common, more: "" }));
+    const centre = this.#held.use(await kind.start({ ...TABLES, more: "" }));
     this.#uplink = this.#held.use(new BadLink(centre));
     const gateway = this.#held.use(
       await kind.start({
-        ...common,
+        ...TABLES,
         mqtt: `password_file: ${this.#directory}/users\nallow_anonymous: true`,
         providerKeys: "max_bytes: 8MiB",
         broker: `session: {will_grace: ${kind.graceSeconds}s}`,

@@ -37,7 +37,6 @@ async function written(path: string, dir: string): Promise<Flushed[]> {
   const flushed: Flushed[] = [];
   let flushedBytes = 0;
   const { provider, stop } = testProvider(path, {
-    acknowledge: "synced",
     openLog: (log) => {
       const file = Deno.openSync(log, { read: true, write: true });
       return {

@@ -40,7 +40,7 @@ export function testProvider(
     filePath,
     maxBytes: undefined,
     reserveBytes: 0,
-    acknowledge: "committed",
+    acknowledge: "synced",
     publishCommit: { kind: "collecting" },
     readConnections: 2,
     flushIntervalMs: 150,
