@@ -13,6 +13,7 @@ export function mounted(image: string) {
   const path = Deno.makeTempDirSync({ prefix: "saguin-card-" });
   run("mount", "-o", "loop,commit=600", image, path);
   return {
+    path,
     database: `${path}/broker.db`,
     [Symbol.dispose]() {
       run("umount", path);

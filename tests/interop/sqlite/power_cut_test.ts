@@ -4,9 +4,16 @@
  * starts on the copy. This needs root and loop devices, so only `make power-cuts` and campaigns run it.
  */
 import assert from "node:assert/strict";
-import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
+import { assertKept, busyUntilCut, PROMISED_STATE } from "../../storage/synced/busy_site.ts";
+import {
+  BrokerProcess,
+  configurationText,
+  executable,
+  runToEnd,
+} from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { openDatabase } from "../../support/database.ts";
+import { freePort, returnPorts } from "../../support/ports.ts";
 import { seeded } from "../../support/random.ts";
 import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -27,6 +34,11 @@ const MAY_LOSE_MS = 150 + patient(500);
 /** One topic is in a channel. The broker stores the other only for the subscriber's session. */
 const TOPICS = ["log/reading", "plain/reading"];
 const SUBSCRIBER = { clientId: "app", cleanStart: false, properties: { sessionExpiry: 3_600 } };
+
+/** `synced` is the default, so the file leaves the key out. */
+function written(acknowledge: "committed" | "synced") {
+  return acknowledge === "synced" ? {} : { acknowledge };
+}
 
 /** Publishes numbers one at a time until the connection ends. Returns the time of each PUBACK. */
 async function publishUntilCut(client: WireClient, topic: string, times: number[]): Promise<void> {
@@ -70,7 +82,7 @@ async function cut(
       configurationText(
         { ...place, database },
         {
-          acknowledge,
+          ...written(acknowledge),
           channels: "log: {type: append}",
           ingest: 'routes: [{filter: "+/reading", table: readings, qos0_commit_interval: 1m}]',
         },
@@ -129,7 +141,7 @@ async function cutWaitingRows(
     BrokerProcess.start((place) =>
       configurationText(
         { ...place, database },
-        { acknowledge, ingest, broker: "retained: {qos0_commit_interval: 2s}" },
+        { ...written(acknowledge), ingest, broker: "retained: {qos0_commit_interval: 2s}" },
       )
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
@@ -192,7 +204,7 @@ async function cutOrdinaryDay(
   using cards = new DisposableStack();
   let card = cards.use(mounted(image));
   // With `synced` nothing may depend on the periodic flush, so it is as rare as it can be.
-  const keys = acknowledge === "synced" ? { acknowledge, flush_interval: "1s" } : { acknowledge };
+  const keys = acknowledge === "synced" ? { flush_interval: "1s" } : { acknowledge };
   const store = {
     kind: "sqlite",
     get provider() {
@@ -266,8 +278,62 @@ async function cutHeldIds(seed: number, folder: string) {
   console.log(await playOn({ seed, provider: "sqlite", features, faults }, store));
 }
 
-async function inRounds(play: (folder: string) => Promise<void>): Promise<void> {
-  for (let round = 0; round < CAMPAIGN; round++) {
+/** Starts on a card with a file that says nothing about storage. */
+async function plainBroker(cardPath: string) {
+  const [amqpPort, operationsPort] = [freePort(), freePort()];
+  const listen = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
+  const text = ({ port }) =>
+    JSON.stringify({
+      broker: {
+        mqtt: listen(port),
+        amqp: listen(amqpPort),
+        operations: listen(operationsPort),
+        start_link: false,
+        session: { will_grace: "1s" },
+      },
+      channels: { log: { type: "append" } },
+      ingest: { routes: [{ filter: "meter/#", table: "readings", columns: { n: "INTEGER" } }] },
+    });
+  const command = () => [executable(), "--data", cardPath];
+  const process = await BrokerProcess.start(text, undefined, command);
+  await process.line(/AMQP/);
+  const database = `${cardPath}/saguin.db`;
+  return {
+    process,
+    database,
+    port: process.port,
+    amqpPort,
+    sql(statement: string) {
+      using opened = openDatabase(database, { readOnly: true });
+      return opened.prepare(statement).all().map((row) => Object.values(row)[0]);
+    },
+    async [Symbol.asyncDispose]() {
+      await process[Symbol.asyncDispose]();
+      returnPorts(amqpPort, operationsPort);
+    },
+  };
+}
+
+async function cutBusySite(last: string, folder: string) {
+  const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
+  makeImage(image);
+  let promised;
+  {
+    using card = mounted(image);
+    await using broker = await plainBroker(card.path);
+    promised = await busyUntilCut(broker, last, () => broker.process.signal("SIGSTOP"));
+    await copyAtCut(broker.process, image, copy);
+    await broker.process.kill();
+  }
+  using card = mounted(copy);
+  await using broker = await plainBroker(card.path);
+  await assertKept(broker, promised);
+  await broker.process.stop();
+  assert.equal((await runToEnd(["--check-storage", broker.database])).code, 0);
+}
+
+async function inRounds(play: (folder: string) => Promise<void>, rounds = CAMPAIGN): Promise<void> {
+  for (let round = 0; round < rounds; round++) {
     const folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-cut-" });
     try {
       await play(folder);
@@ -310,6 +376,14 @@ for (
         await inRounds((folder) => cutOrdinaryDay(acknowledge, withStoreAfter, seed++, folder));
       }
     },
+  );
+}
+
+for (const last of PROMISED_STATE) {
+  Deno.test(
+    `X37 a busy site with a plain file loses nothing in a power cut right after ${last}`,
+    { ignore: CAMPAIGN === 1 },
+    () => inRounds((folder) => cutBusySite(last, folder), Math.ceil(CAMPAIGN / 2)),
   );
 }
 

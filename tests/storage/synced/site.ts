@@ -57,7 +57,7 @@ export class CardSite implements AsyncDisposable {
   readonly card = new Card();
   readonly server: InProcessServer;
   readonly httpPort = freePort();
-  readonly #amqpPort = freePort();
+  readonly amqpPort = freePort();
   readonly #clients = new DisposableStack();
 
   private constructor(private readonly options: SiteOptions) {
@@ -73,7 +73,7 @@ export class CardSite implements AsyncDisposable {
         (acknowledge === undefined ? "}" : `, acknowledge: ${acknowledge}}`),
       broker: "session: {store_after: 1s}\n" +
         `http: {listen: {tcp: {address: 127.0.0.1:${this.httpPort}}}}\n` +
-        `amqp: {listen: {tcp: {address: 127.0.0.1:${this.#amqpPort}}}}`,
+        `amqp: {listen: {tcp: {address: 127.0.0.1:${this.amqpPort}}}}`,
       channels: `log: {type: append, storage: ${storage}, start: tail}\n` +
         `jobs: {type: queue, storage: ${storage}}`,
       ingest: "routes: [{filter: meter/#, table: readings, columns: {n: INTEGER}}]",
@@ -134,7 +134,7 @@ export class CardSite implements AsyncDisposable {
   }
 
   async amqp(): Promise<AmqpClient> {
-    return this.#clients.use(await AmqpClient.connected(this.#amqpPort));
+    return this.#clients.use(await AmqpClient.connected(this.amqpPort));
   }
 
   /** Publishes at `qos`, and waits for the last answer. */
@@ -164,7 +164,7 @@ export class CardSite implements AsyncDisposable {
     this.card.resume();
     this.#clients.dispose();
     await this.server[Symbol.asyncDispose]();
-    returnPorts(this.server.port, this.server.operationsPort, this.httpPort, this.#amqpPort);
+    returnPorts(this.server.port, this.server.operationsPort, this.httpPort, this.amqpPort);
   }
 }
 
