@@ -142,6 +142,7 @@ transcripts:
 
 # The programs in bench/. One of them, narrowed: make bench BENCHES=bench/tables.ts ARGS='--only plots'
 bench: bin/saguin peers
+	bench/peers/nats.sh
 	@failed=; for bench in $(BENCHES); do \
 	  echo "$$bench $(ARGS)"; $(BENCH) $$bench $(ARGS) || failed="$$failed $$bench"; \
 	done; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }

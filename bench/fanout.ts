@@ -25,7 +25,7 @@ const { values } = parseArgs({
   options: {
     consumers: { type: "string", default: "1,10,50,500" },
     casual: { type: "string", default: "50" },
-    contenders: { type: "string", default: "mosquitto,committed,memory,broadcast" },
+    contenders: { type: "string", default: "mosquitto,synced,committed,memory,broadcast" },
     window: { type: "string", default: "256" },
     rounds: { type: "string", default: "3" },
     seconds: { type: "string", default: "1.5" },

@@ -14,7 +14,7 @@ import { table, whole, writtenBytes } from "./support/measure.ts";
 
 const { values: { acknowledge, beside, readings, smoke } } = parseArgs({
   options: {
-    acknowledge: { type: "string", default: "committed" },
+    acknowledge: { type: "string", default: "synced" },
     beside: { type: "string", multiple: true, default: [] },
     readings: { type: "string", default: "200" },
     smoke: { type: "boolean", default: false },

@@ -1,7 +1,8 @@
 /**
  * The headline figures: speed and memory beside other brokers. It takes about ten minutes and wants a
  * quiet machine. `--write` puts them into RESULTS.md and the README, and draws the graph.
- * NEWER_MOSQUITTO names another mosquitto than conda-forge's.
+ * NEWER_MOSQUITTO names another mosquitto than conda-forge's, and NATS_BIN another NATS than that
+ * of peers/nats.sh, from 2.10 on.
  *
  *     make headline
  *     make bench BENCHES=bench/peers.ts ARGS='--only jobs,house'
@@ -9,6 +10,7 @@
 import { parseArgs } from "node:util";
 import { runToEnd } from "../tests/support/broker_process.ts";
 import { dayRows, deliveryRows } from "./peers/delivering.ts";
+import { flushTimes } from "./peers/disk.ts";
 import { idleRows } from "./peers/idle.ts";
 import { graph } from "./peers/graph.ts";
 import { Peers } from "./peers/contenders.ts";
@@ -39,6 +41,7 @@ if (write && (smoke || only !== undefined || !/portable|compiled/.test(build))) 
 }
 const plan: Plan = { rounds: smoke ? 1 : Number(rounds), smoke };
 console.error(`The load average is ${Deno.loadavg()[0].toFixed(1)}.`);
+const flush = flushTimes();
 
 await using running = new AsyncDisposableStack();
 let started: Peers | undefined;
@@ -71,7 +74,9 @@ for (const part of parts) {
 
 const day = new Date().toISOString().slice(0, 10);
 const conditions = `Measured with saguin ${build.split(" ")[1]} on ${day}, ` +
-  `on ${navigator.hardwareConcurrency} cores (${Deno.build.arch}).`;
+  `on ${navigator.hardwareConcurrency} cores (${Deno.build.arch}). ` +
+  `The disk takes ${flush.overwritten.toFixed(2)} ms for a flush, ` +
+  `or ${flush.appended.toFixed(2)} ms if the file grows.`;
 console.log(conditions);
 if (storing !== undefined) console.log(`\n${storingTable(storing)}`);
 console.log(`\n${comparisonsTable(comparisons)}`);

@@ -57,7 +57,7 @@ async function publish(server: PostgresServer): Promise<void> {
     providerKeys: "schema: amqp",
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
   }).start();
-  await using file = await saguin("sqlite", { acknowledge: "synced", channels }).start();
+  await using file = await saguin("sqlite", { channels }).start();
   await using rabbit = smoke || !rabbitmq.installed ? undefined : await rabbitmq.start();
   await using tables = await openProvider(server);
   const session = await server.session(tables.schema);

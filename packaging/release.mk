@@ -77,6 +77,7 @@ test-stand-in:
 headline: TARGETS := $(HOST)
 headline: build
 	bench/support/peers.sh
+	bench/peers/nats.sh
 	$(EXECUTABLE) $(BENCH) bench/peers.ts --write
 
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.

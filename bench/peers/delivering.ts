@@ -16,7 +16,7 @@ export const WITH_CHANNEL = "saguin with an append channel";
 const WINDOW = 20, BACKLOG = 1_000, READINGS_A_SECOND = 50;
 
 export async function deliveryRows(peers: Peers, { rounds, smoke }: Plan): Promise<Comparison[]> {
-  const brokers = [peers.committed, ...peers.others];
+  const brokers = [peers.saguin, ...peers.others];
   if (!smoke) await alternating(1, brokers, (broker) => deliver(broker, 50_000));
   const rates = await alternating(
     rounds,

@@ -1,10 +1,10 @@
 import { whole } from "../support/measure.ts";
-import { LOADS, type Storing } from "./report.ts";
+import { flushesFirst, LOADS, type Storing } from "./report.ts";
 
-const LEFT = 290, COLUMN = 200, LONGEST_BAR = 120, TOP = 104, ROW = 30;
+const LEFT = 450, COLUMN = 200, LONGEST_BAR = 120, TOP = 104, ROW = 30;
 const WIDTH = LEFT + LOADS.length * COLUMN;
 
-/** The rates as bars, grouped by what a kill left. It has a background, for dark pages. */
+/** The rates as bars, grouped by what a power cut loses. It has a background, for dark pages. */
 export function graph(rows: readonly Storing[], conditions: string): string {
   const fastest = LOADS.map((_, i) => Math.max(...rows.map(({ rates }) => rates[i])));
   const parts = [
@@ -22,11 +22,11 @@ export function graph(rows: readonly Storing[], conditions: string): string {
   let y = TOP;
   for (const keeps of [true, false]) {
     const heading = keeps
-      ? "Kept every acknowledged message over kill -9"
-      : "Lost acknowledged messages";
+      ? "These flush before they answer"
+      : "These lose acknowledged messages in a power cut";
     parts.push(text(16, y + 18, heading, 'font-weight="bold"'));
     y += ROW;
-    const group = rows.filter(({ kept, acknowledged }) => (kept === acknowledged) === keeps);
+    const group = rows.filter((row) => flushesFirst(row) === keeps);
     for (const { name, ours, rates } of group.sort((a, b) => b.rates[0] - a.rates[0])) {
       const fill = ours ? "#1a7f5a" : keeps ? "#4a6fa5" : "#aab1ba";
       parts.push(text(LEFT - 10, y + 16, name, 'text-anchor="end"'));

@@ -11,7 +11,7 @@ export async function idleRows({ rounds, smoke }: Plan): Promise<Comparison[]> {
   const connections = smoke ? 100 : 10_000;
   const [ours, theirs] = await alternating(
     Math.min(rounds, 3),
-    contenders(["committed", "mosquitto"]),
+    contenders(["synced", "mosquitto"]),
     async (contender) => {
       await using broker = await contender.start();
       return await idleMemory(broker, {

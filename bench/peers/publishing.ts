@@ -4,35 +4,36 @@
  */
 import { sleep } from "../../tests/support/wait.ts";
 import { WireClient } from "../../tests/support/wire.ts";
-import type { Restartable } from "../support/brokers.ts";
 import { BenchClient } from "../support/client.ts";
 import { alternating, median } from "../support/measure.ts";
 import { PublishRing } from "../support/packets.ts";
 import { type Generated, Generator, type Load } from "./generator.ts";
 import { JetStream } from "./jetstream.ts";
-import type { Peers } from "./contenders.ts";
-import { figure, LOADS, type Plan, type Storing } from "./report.ts";
+import type { Nats, Peer, Peers } from "./contenders.ts";
+import { figure, flushesFirst, LOADS, type Plan, type Storing } from "./report.ts";
 
 const BEFORE_KILL = 500;
 /** After this silence a resumed session has all that it will get. */
 const SILENCE_MS = 1_000;
+const SETTLING_MS = 2_000;
 const PUBLISH = 3, PUBACK = 4;
 
 interface Subject {
   readonly name: string;
+  readonly loses: string;
   run(load: Load): Promise<Generated>;
   keptOverKill(): Promise<number>;
 }
 
 export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
   using generator = await Generator.compile();
-  const mqtt = (owing: boolean) => (broker: Restartable) => overMqtt(generator, broker, owing);
-  const ours = [peers.committed, peers.synced, peers.largePages].map(mqtt(false));
+  const mqtt = (owing: boolean) => (broker: Peer) => overMqtt(generator, broker, owing);
+  const ours = [peers.saguin, peers.committed, peers.largePages].map(mqtt(false));
   const all = [
     ...ours,
     ...peers.mosquittos.map(mqtt(false)),
-    await overNats(generator, peers),
-    ...[peers.nats, ...peers.rabbit === undefined ? [] : [peers.rabbit]].map(mqtt(true)),
+    ...await Promise.all(peers.nats.map((nats) => overNats(generator, nats))),
+    ...[...peers.nats, ...peers.rabbits].map(mqtt(true)),
   ];
   const kept = await alternating(1, all, (each) => each.keptOverKill());
 
@@ -52,26 +53,31 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
   );
   console.error(`The generator took at most ${shares.map(figure).join(", ")} of a core.`);
 
-  return all.map((each, i): Storing => ({
+  const rows = all.map((each, i): Storing => ({
     name: each.name,
+    loses: each.loses,
     ours: ours.includes(each),
     acknowledged: BEFORE_KILL,
     kept: kept[i][0],
     rates: [heavy, single, lone].map((runs) => median(runs[i].map(({ rate }) => rate))),
     loneMs: median(lone[i].map(({ p50 }) => p50 / 1000)),
   }));
+  return [...rows.filter(flushesFirst), ...rows.filter((row) => !flushesFirst(row))];
 }
 
 /** @param owing the broker stores only what it owes to a session */
-function overMqtt(generator: Generator, broker: Restartable, owing: boolean): Subject {
+function overMqtt(generator: Generator, broker: Peer, owing: boolean): Subject {
   return {
     name: broker.name,
+    loses: broker.loses,
     async run(options) {
       await using _ = owing ? await absentSubscriber(broker.port) : undefined;
       return await generator.run("mqtt", broker.port, options);
     },
     async keptOverKill() {
       await using _ = await absentSubscriber(broker.port);
+      // RabbitMQ loses a quorum queue that is killed right after its creation.
+      if (owing) await sleep(SETTLING_MS);
       using publisher = await WireClient.connected(broker.port, {
         level: 4,
         clientId: "last-words",
@@ -86,20 +92,21 @@ function overMqtt(generator: Generator, broker: Restartable, owing: boolean): Su
   };
 }
 
-async function overNats(generator: Generator, { nats, natsPort }: Peers): Promise<Subject> {
-  await JetStream.stream(natsPort, "CREATE");
+async function overNats(generator: Generator, nats: Nats): Promise<Subject> {
+  await JetStream.stream(nats.ownPort, "CREATE");
   return {
     name: nats.name.replace("MQTT", "own protocol"),
+    loses: nats.loses,
     async run(options) {
-      const figures = await generator.run("nats", natsPort, options);
-      await JetStream.stream(natsPort, "PURGE");
+      const figures = await generator.run("nats", nats.ownPort, options);
+      await JetStream.stream(nats.ownPort, "PURGE");
       return figures;
     },
     async keptOverKill() {
-      using client = await JetStream.open(natsPort);
+      using client = await JetStream.open(nats.ownPort);
       await client.publish(BEFORE_KILL, () => false);
       await nats.restart();
-      return (await JetStream.stream(natsPort, "INFO"))!;
+      return (await JetStream.stream(nats.ownPort, "INFO"))!;
     },
   };
 }

@@ -14,19 +14,17 @@ export function readmeFigures(
   const row = (what: string, peer = "") =>
     comparisons.find((each) => each.what === what && each.peer.startsWith(peer))!;
   const rounded = (rate: number) => whole(Number(rate.toPrecision(2)));
-  const brokers = [
-    { ...storing[0], name: "saguin" },
-    ...storing.filter(({ name }) => /^(NATS|RabbitMQ)/.test(name)),
-    storing.findLast(({ name }) => name.startsWith("mosquitto"))!,
-  ];
+  const mosquittos = storing.filter(({ name }) => name.startsWith("mosquitto"));
+  const brokers = storing.filter((each) => each !== mosquittos[0] && !/page_size/.test(each.name));
   const table = markdown(
-    ["Acknowledged messages a second", ...LOAD_NAMES, "Kept after `kill -9`"],
-    brokers.map(({ name, rates, kept, acknowledged }, place) => [
+    ["Acknowledged messages a second", ...LOAD_NAMES, "Kept after `kill -9`", "A power cut loses"],
+    brokers.map(({ name, rates, kept, acknowledged, loses }, place) => [
       name,
       ...rates.map((rate, i) =>
         rounded(rate) + (place === 0 ? "" : ` (${figure(storing[0].rates[i] / rate)})`)
       ),
       `${kept} of ${acknowledged}`,
+      loses,
     ]),
   );
   const day = (what: string, show: (value: number) => string) =>
@@ -41,7 +39,8 @@ export function readmeFigures(
   const [idle, mosquitto, house] = [ours, theirs, row(HOUSE_MEMORY).ours].map(whole);
   return `${table}
 
-In brackets stands saguin's rate divided by that one. saguin stores every message in an \`append\` channel before it answers, and no subscriber is connected.
+The brokers that lose nothing flush before they answer, and the other peers have their default storage. The last column follows each broker's documentation.
+In brackets stands the first row's rate divided by that one. saguin stores every message in an \`append\` channel, and no subscriber is connected.
 
 On an ordinary day, 200 devices together send 50 messages a second to one durable subscriber, which acknowledges at once. On ordinary topics,
 saguin [awaits that instead of storing the message](rfcs/manual/sd-card.md#qos-1-messages-on-ordinary-topics). A channel stores them all.

@@ -26,6 +26,8 @@ export const LOAD_NAMES = LOADS.map(({ who, how }) => `${who}, ${how}`);
 export interface Storing {
   readonly name: string;
   readonly ours: boolean;
+  /** What a power cut loses of the acknowledged messages. */
+  readonly loses: string;
   /** Publishes that were acknowledged just before a SIGKILL, and those that were there afterwards. */
   readonly acknowledged: number;
   readonly kept: number;
@@ -33,6 +35,12 @@ export interface Storing {
   readonly rates: readonly number[];
   /** The median wait of the publisher that awaits each answer. */
   readonly loneMs: number;
+}
+
+export const NOTHING = "Nothing";
+
+export function flushesFirst({ loses }: Storing): boolean {
+  return loses === NOTHING;
 }
 
 /** Compares the figure of the first broker with that of each other one. */
@@ -70,10 +78,11 @@ export function storingTable(rows: readonly Storing[]): string {
       ...LOAD_NAMES,
       "Its median wait, ms",
       "Kept after `kill -9`",
+      "A power cut loses",
     ],
     rows.map((
-      { name, kept, acknowledged, rates, loneMs },
-    ) => [name, ...rates.map(whole), loneMs.toFixed(2), `${kept} of ${acknowledged}`]),
+      { name, kept, acknowledged, rates, loneMs, loses },
+    ) => [name, ...rates.map(whole), loneMs.toFixed(2), `${kept} of ${acknowledged}`, loses]),
   );
 }
 

@@ -16,14 +16,16 @@ import { JetStream, workJetStream } from "./jetstream.ts";
 import { besideEach, type Comparison, type Plan } from "./report.ts";
 
 export async function jobRows(
-  { committed, others: [mosquitto], nats, natsPort }: Peers,
+  { saguin, others: [mosquitto], nats }: Peers,
   { rounds, smoke }: Plan,
 ) {
   const rows: Comparison[] = [];
-  const own = { ...nats, name: nats.name.replace("MQTT", "own protocol") };
+  const own: Running[] = nats.map((each) => (
+    { ...each, name: each.name.replace("MQTT", "own protocol"), port: each.ownPort }
+  ));
   const work = (workers: number, measure: number) => async (broker: Running) => {
-    if (broker === own) return await workJetStream(natsPort, workers, measure);
-    const filter = broker === committed ? "$saguin/queue/jobs" : "$share/workers/jobs/#";
+    if (own.includes(broker)) return await workJetStream(broker.port, workers, measure);
+    const filter = broker === saguin ? "$saguin/queue/jobs" : "$share/workers/jobs/#";
     const options = {
       workers,
       filter,
@@ -35,8 +37,8 @@ export async function jobRows(
     };
     return (await load<WorkersResult>(broker, "workers.ts", options)).rate;
   };
-  const brokers = [committed, mosquitto, own];
-  await JetStream.createQueue(natsPort);
+  const brokers = [saguin, mosquitto, ...own];
+  for (const { port } of own) await JetStream.createQueue(port);
   if (!smoke) await alternating(1, brokers, work(8, 3_000));
   for (const workers of smoke ? [8] : [8, 1]) {
     const rates = await alternating(rounds, brokers, work(workers, smoke ? 30 : 750));
@@ -46,7 +48,7 @@ export async function jobRows(
 }
 
 export async function amqpRows(
-  { amqpPort, rabbit }: Peers,
+  { amqpPort, rabbits: [rabbit] }: Peers,
   { rounds }: Plan,
 ) {
   const rows: Comparison[] = [];
@@ -58,7 +60,7 @@ export async function amqpRows(
     rows.push({
       what: `AMQP messages a second: ${what}`,
       ours: median(ours),
-      peer: "RabbitMQ",
+      peer: "RabbitMQ, classic queue",
       theirs: median(theirs),
     });
   }

@@ -181,7 +181,7 @@ export const mosquitto: Contender = {
 export const CONTENDERS: readonly Contender[] = [
   mosquitto,
   saguin("committed", { acknowledge: "committed", channels: APPEND }),
-  saguin("synced", { acknowledge: "synced", channels: APPEND }),
+  saguin("synced", { channels: APPEND }),
   saguin("memory", { provider: "memory", channels: APPEND }),
   saguin("broadcast", {}),
 ];

@@ -42,14 +42,15 @@ export const rabbitmq = {
   /**
    * @param mqttPort the port of the MQTT plugin. Without a port, the plugin is off.
    * @param httpPort the port of the management plugin. Without a port, the plugin is off.
+   * @param settings further lines of its configuration file
    */
-  async start(mqttPort?: number, httpPort?: number) {
+  async start(mqttPort?: number, httpPort?: number, settings = "") {
     const directory = await Deno.makeTempDir({ dir: "/var/tmp", prefix: "saguin-rabbitmq-" });
     const port = freePort();
     await Deno.writeTextFile(
       `${directory}/rabbit.conf`,
       `listeners.tcp.default = 127.0.0.1:${port}\nlog.console = false\n` +
-        "distribution.listener.interface = 127.0.0.1\n" +
+        "distribution.listener.interface = 127.0.0.1\n" + settings +
         (mqttPort === undefined ? "" : `mqtt.listeners.tcp.default = 127.0.0.1:${mqttPort}\n`) +
         (httpPort === undefined
           ? ""
