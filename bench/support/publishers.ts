@@ -1,5 +1,7 @@
 /** Connections that publish what a broker must acknowledge, behind one interface for all protocols. */
+import assert from "node:assert/strict";
 import * as amqp from "../../tests/amqp/support/amqp_bytes.ts";
+import { RawHttp } from "../../tests/support/http.ts";
 import { encodePublish, encodePubrel } from "../../tests/support/mqtt_bytes.ts";
 import { AmqpLoad } from "./amqp_load.ts";
 import { BenchClient } from "./client.ts";
@@ -8,7 +10,7 @@ const PUBREC = 5;
 const PACKET_IDS = 65_535;
 
 export interface Publisher extends Disposable {
-  /** Resolves at the broker's last answer. Any number of calls may be under way. */
+  /** Resolves at the broker's last answer. */
   publish(topic: string, payload: string): Promise<void>;
 }
 
@@ -68,6 +70,20 @@ export async function amqpPublisher(port: number, exchange = "amq.topic"): Promi
       confirmed = confirmed.then(() => client.until(() => client.confirmed >= tag));
       const bytes = amqp.publish(1, exchange, key, payload, { properties: amqp.PERSISTENT });
       await Promise.all([send(bytes), confirmed]);
+    },
+    [Symbol.dispose]: () => client[Symbol.dispose](),
+  };
+}
+
+/** It has one connection, so each call must await the one before. */
+export async function httpPublisher(port: number): Promise<Publisher> {
+  const client = await RawHttp.open({ hostname: "127.0.0.1", port });
+  return {
+    async publish(topic, payload) {
+      const fields = `Host: 127.0.0.1\r\nContent-Length: ${payload.length}\r\n`;
+      await client.write(`POST /v1/topics/${topic} HTTP/1.1\r\n${fields}\r\n${payload}`);
+      const { status, body } = await client.answer();
+      assert.equal(status, 200, body);
     },
     [Symbol.dispose]: () => client[Symbol.dispose](),
   };

@@ -3,7 +3,8 @@
  * queue, `workers` take `window` at a time and answer each at once. Prints one JSON line, a WorkersResult.
  * With a filter that is no queue's, workers are subscribers at Receive Maximum `window` that publish an answer
  * to every message: what a broker without queues can do at best. With a backlog of 1, each job is
- * published when the last one is done, so it finds an idle worker.
+ * published when the last one is done, so it finds an idle worker. After the measurement, the workers
+ * go on until at most `leave` jobs are left.
  */
 import { Buffer } from "node:buffer";
 import process from "node:process";
@@ -15,6 +16,8 @@ import { PublishRing, subscribePacket } from "./packets.ts";
 export interface WorkersResult {
   /** Jobs a second, from offer to acknowledged answer. */
   readonly rate: number;
+  /** Jobs over the whole run, warm-up included. */
+  readonly done: number;
   /** The generator's own processor time while it measured, as a share of one core. */
   readonly generatorCpu: number;
   /** With a backlog of 1, the median time from a publish to its arrival at a worker, in ms. */
@@ -41,6 +44,7 @@ const { values } = parseArgs({
     payload: { type: "string" },
     warmup: { type: "string" },
     measure: { type: "string" },
+    leave: { type: "string", default: "Infinity" },
   },
 });
 const port = Number(values.port);
@@ -193,12 +197,14 @@ const cpuBefore = cpuMicroseconds();
 const start = performance.now();
 await after(Number(values.measure));
 const elapsedMs = performance.now() - start;
-const result: WorkersResult = {
+const measured = {
   rate: (done - before) / elapsedMs * 1_000,
   generatorCpu: (cpuMicroseconds() - cpuBefore) / 1_000 / elapsedMs,
   waitMs: waits.length === 0 ? 0 : median(waits),
 };
 stopped = true;
+while (produced - done > Number(values.leave)) await after(5);
+const result: WorkersResult = { ...measured, done };
 producer.close();
 for (const worker of workers) worker.close();
 await failed;

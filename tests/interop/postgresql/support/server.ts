@@ -52,13 +52,23 @@ export class PostgresServer implements AsyncDisposable {
   #child: Deno.ChildProcess | undefined;
   #schemas = 0;
 
-  private constructor(private readonly settings: string) {
+  private constructor(
+    private readonly settings: string,
+    private readonly prefix: readonly string[] = [],
+  ) {
     if (Deno.uid() === 0) Deno.chownSync(this.folder, NOBODY, NOBODY);
   }
 
-  /** A kill loses nothing that the system was given, so tests need no fsync. */
-  static async start(version = versions()[0], settings = "fsync = off"): Promise<PostgresServer> {
-    const server = new PostgresServer(settings);
+  /**
+   * A kill loses nothing that the system was given, so tests need no fsync.
+   * @param prefix the words to put before the server's commands, such as a tracer's
+   */
+  static async start(
+    version = versions()[0],
+    settings = "fsync = off",
+    prefix?: readonly string[],
+  ): Promise<PostgresServer> {
+    const server = new PostgresServer(settings, prefix);
     server.#programs = await programsOf(version, server.folder);
     await server.#initialize();
     Deno.writeTextFileSync(
@@ -192,8 +202,9 @@ export class PostgresServer implements AsyncDisposable {
     const user = Deno.uid() === 0
       ? [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"]
       : [];
-    return new Deno.Command("/usr/bin/setpriv", {
-      args: [...user, "--pdeathsig=QUIT", `${this.#programs}/${program}`, ...args],
+    const [first, ...rest] = [...this.prefix, "/usr/bin/setpriv"];
+    return new Deno.Command(first, {
+      args: [...rest, ...user, "--pdeathsig=QUIT", `${this.#programs}/${program}`, ...args],
       cwd: this.folder,
       clearEnv: true,
       env: { TZ: "GMT", HOME: this.folder, PATH: "/usr/bin:/bin" },
