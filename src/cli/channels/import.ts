@@ -29,7 +29,7 @@ import type { ChannelImportCommand } from "../import_arguments.ts";
 import type { Dependencies } from "../main.ts";
 import { isFileError } from "../storage/file_error.ts";
 import { ProgressLine } from "../storage/progress_line.ts";
-import { pathOf, withStorage } from "../storage/stopped_storage.ts";
+import { pathOf, withSqliteSettings, withStorage } from "../storage/stopped_storage.ts";
 import { ImportSummary } from "./import_summary.ts";
 import { readersOf } from "./readers.ts";
 
@@ -75,15 +75,6 @@ export async function importChannel(
   }
 }
 
-/** An import never reads while it writes, so threads for reading would only take memory. */
-function withoutReadThreads(configuration: Configuration): Configuration {
-  const providers = new Map(configuration.storage.providers);
-  for (const [name, settings] of providers) {
-    if (settings.type === "sqlite") providers.set(name, { ...settings, readConnections: 0 });
-  }
-  return { ...configuration, storage: { ...configuration.storage, providers } };
-}
-
 class ChannelImport {
   readonly summary: ImportSummary;
 
@@ -126,7 +117,8 @@ class ChannelImport {
     const recipients = new ImportRecipients(configuration, channel, await this.#subscriptions());
     let stored!: Awaited<ReturnType<ChannelImport["store"]>>;
     await withStorage(
-      withoutReadThreads(configuration),
+      // An import never reads while it writes, so threads for reading would only take memory.
+      withSqliteSettings(configuration, { readConnections: 0 }),
       channel.storage,
       on,
       async (provider) => {
@@ -173,7 +165,6 @@ class ChannelImport {
       await storeBatch(provider, channel, batch);
       summary.add(batch.messages);
     }
-    await provider.flush?.();
     const earlier = { name: channel.name, kind: channel.type, floor, next, bytes };
     return { batches, earlier };
   }

@@ -2,7 +2,11 @@
 import { existsSync, lchownSync } from "node:fs";
 import { dirname } from "node:path/posix";
 import { storesOf } from "../../broker/broker.ts";
-import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import type {
+  Configuration,
+  ProviderConfiguration,
+  SqliteProviderConfiguration,
+} from "../../config/configuration.ts";
 import { ImportStopped } from "../../import/reading.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText, LogfmtLog } from "../../platform/log/log.ts";
@@ -22,7 +26,10 @@ import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { REVISION } from "../../version.ts";
 import type { Dependencies } from "../main.ts";
 
-/** Opens the provider as a start does, so it takes the same lock and makes the same tables. */
+/**
+ * Opens the provider as a start does, so it takes the same lock and makes the same tables. What
+ * `work` has written is on the disk when this resolves.
+ */
 export async function withStorage(
   configuration: Configuration,
   storage: string,
@@ -46,7 +53,9 @@ export async function withStorage(
   } catch (error) {
     throw new ImportStopped(errorText(error));
   }
-  const provider = makeProviders(configuration, {
+  // A command promises nothing before its end, so its commits need not wait for the disk.
+  const unflushed = withSqliteSettings(configuration, { acknowledge: "committed" });
+  const provider = makeProviders(unflushed, {
     clock,
     timers,
     log,
@@ -60,11 +69,23 @@ export async function withStorage(
     await provider.awaitLease?.(new AbortController().signal);
     await provider.open(storesOf(configuration, storage));
     handOver();
-    await work(provider).finally(() => provider.close());
+    await work(provider).then(() => provider.flush?.()).finally(() => provider.close());
   } finally {
     timers.stop();
     handOver();
   }
+}
+
+/** Returns the configuration with these changes to each SQLite provider. */
+export function withSqliteSettings(
+  configuration: Configuration,
+  changes: Partial<SqliteProviderConfiguration>,
+): Configuration {
+  const providers = new Map(configuration.storage.providers);
+  for (const [name, settings] of providers) {
+    if (settings.type === "sqlite") providers.set(name, { ...settings, ...changes });
+  }
+  return { ...configuration, storage: { ...configuration.storage, providers } };
 }
 
 /** Returns the provider's database or snapshot directory, if it has one on this machine. */
