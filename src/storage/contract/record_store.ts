@@ -28,6 +28,14 @@ export interface HoldStore {
   abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean>;
 }
 
+/** Says how much of a store a power cut would leave. */
+export interface FlushedEnd {
+  /** The offset of the newest record that is on the disk, plus one. */
+  readonly end: Offset;
+  /** Calls `listener` once, after `end` has next moved, however often it was given. It starts no flush. */
+  onceAdvanced(listener: () => void): void;
+}
+
 export interface RecordStore extends HoldStore {
   /** The broker's internal stores have reserved names, such as `$saguin/retained`. */
   readonly channel: string;
@@ -35,6 +43,16 @@ export interface RecordStore extends HoldStore {
   next(): Offset;
   /** The floor is 1 until records are removed. */
   floor(): Offset;
+  /** It is undefined unless the provider has `flushes`. A queue has none. */
+  readonly flushed?: FlushedEnd | undefined;
+}
+
+/**
+ * Returns the end of a store for a reader that keeps its position elsewhere. After a power cut, such
+ * a reader would otherwise skip the records that take the lost offsets.
+ */
+export function flushedEnd(store: Pick<RecordStore, "next" | "floor" | "flushed">): Offset {
+  return store.flushed === undefined ? store.next() : Math.max(store.flushed.end, store.floor());
 }
 
 export interface Removed {

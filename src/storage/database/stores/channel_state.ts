@@ -2,6 +2,7 @@ import { RETAINED, type StoreKind } from "../../contract.ts";
 import { TopicPrefixes } from "../../index/topic_prefixes.ts";
 import type { Offset } from "../../record.ts";
 import { COUNTERS, type Eviction, type StoreCounters } from "../requests/messages.ts";
+import type { StoreEnds } from "./store_ends.ts";
 
 /**
  * The offsets, size and message count of one channel, cached in memory. They are loaded when the
@@ -28,6 +29,8 @@ export class ChannelState {
   readonly prefixes: TopicPrefixes | undefined;
   /** Some topics that were found to have a retained message. Its removal takes a topic out. */
   readonly foundTopics = new Set<string>();
+  /** Undefined unless publishes are acknowledged after a flush. */
+  ends: StoreEnds | undefined;
 
   constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {
     this.prefixes = channel === RETAINED ? new TopicPrefixes() : undefined;
@@ -40,6 +43,13 @@ export class ChannelState {
 
 export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
   if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }
+}
+
+/** Call it once the provider's `flushes` know of the commit. */
+export function reportCommit(states: readonly ChannelState[], counters: StoreCounters): void {
+  for (let i = 0; i < counters.length; i += COUNTERS) {
+    states[counters[i]].ends?.committed(counters[i + 1]);
+  }
 }
 
 export function applyCounters(states: readonly ChannelState[], counters: StoreCounters): void {

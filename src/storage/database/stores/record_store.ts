@@ -1,7 +1,14 @@
-import { type Flushes, type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
+import {
+  type FlushedEnd,
+  type Flushes,
+  type Priority,
+  type RecordStore,
+  StorageFailure,
+} from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import { SharedBytes } from "../../logs/shared_bytes.ts";
 import type { ChannelState } from "./channel_state.ts";
+import { StoreEnds } from "./store_ends.ts";
 import { type RecordPack, unpackRecords } from "../requests/packing.ts";
 import type { StateHolder } from "../writes/publish_group.ts";
 import type { ReadPool } from "../requests/read_pool.ts";
@@ -18,10 +25,15 @@ export interface StoreDependencies {
 export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   readonly #largePayloads = new SharedBytes();
 
-  constructor(protected readonly deps: StoreDependencies, readonly state: ChannelState) {}
+  constructor(protected readonly deps: StoreDependencies, readonly state: ChannelState) {
+    state.ends = deps.flushes && new StoreEnds(state.next, deps.flushes);
+  }
 
   get channel(): string {
     return this.state.channel;
+  }
+  get flushed(): FlushedEnd | undefined {
+    return this.state.ends;
   }
   next(): Offset {
     return this.state.next;
