@@ -207,6 +207,13 @@ export function boundedBytes({ rows }: PublishEntry): Map<ChannelState, number> 
   return needed;
 }
 
+/** Lets reads of storage return the values and jobs of a publish. A log's readers follow its channel. */
+export function reportSettled({ rows }: PublishEntry): void {
+  for (const row of rows) {
+    if (row.kind === "set" || row.kind === "enqueue") stateOf(row).ends?.settled(row.offset);
+  }
+}
+
 /** Only records get an offset and count against a channel's size limit. */
 function isRecord(row: PublishRow): row is RecordRow {
   return row.kind !== "amqp-copy" && row.kind !== "amqp-drop" && row.kind !== "ingest" &&

@@ -8,7 +8,12 @@ import {
   type StorageFailure,
   StorageUnavailable,
 } from "../../contract.ts";
-import { applyCounters, type ChannelState, reportEviction } from "../stores/channel_state.ts";
+import {
+  applyCounters,
+  type ChannelState,
+  reportCommit,
+  reportEviction,
+} from "../stores/channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { DeferredEntries } from "./deferred_entries.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
@@ -28,7 +33,7 @@ import type {
 } from "../requests/messages.ts";
 import { errorOf, Outcomes } from "./outcomes.ts";
 import { Packer } from "../requests/packing.ts";
-import type { PublishGroup } from "./publish_group.ts";
+import { type PublishGroup, reportSettled } from "./publish_group.ts";
 import { type QueuedWrite, SessionWriteQueue } from "./session_queue.ts";
 import { withAdjustedTimestamps } from "./restamping.ts";
 import { Notices, type Results } from "./results.ts";
@@ -537,6 +542,7 @@ export class WriteQueue {
     }
     if (failure !== undefined) return this.#failGroup(built, answer, failure);
     this.#committed(sizes, built.publishes, built.isAllDeferred);
+    reportCommit(this.options.states, counters);
     intervalCommitted?.();
     this.#countCommit(built, answer);
     this.#acknowledge(built, answer);
@@ -617,6 +623,7 @@ export class WriteQueue {
   ): void {
     this.#notify(entries, (entry) => {
       this.waiting.settled(entry.bytes);
+      reportSettled(entry);
       entry.settled(failures?.get(entry) ?? failure ?? (isPromised(entry) ? unflushed : undefined));
     });
   }
@@ -652,6 +659,7 @@ export class WriteQueue {
       applyCounters(this.options.states, counters);
       reportEviction(this.options.states, answer);
       if (outcomes.some((outcome) => "value" in outcome)) this.#committed(sizes, 0);
+      reportCommit(this.options.states, counters);
       const failed = outcomes.find((outcome) => "failure" in outcome && !outcome.failure.decided);
       if (failed !== undefined) this.options.failed((failed as { failure: Failure }).failure);
       putBack(group.slice(outcomes.length));
