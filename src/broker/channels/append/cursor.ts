@@ -1,4 +1,4 @@
-import { type AppendStore, StorageFailure } from "../../../storage/contract.ts";
+import { type AppendStore, flushedEnd, StorageFailure } from "../../../storage/contract.ts";
 import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
 import { matchesAny } from "../../../storage/index/selector.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
@@ -13,7 +13,7 @@ const SEARCH_RECORDS = 16;
 export interface ReadChannel {
   readonly store: AppendStore;
   readonly tail: Tail;
-  /** The offset of the newest committed record, plus one. */
+  /** The offset of the newest record that readers may get, plus one. Storage may have later ones. */
   readonly end: Offset;
   /** A bridge's buffer is trimmed only to save space, so what is still in memory may be sent. */
   readonly isBuffer?: true;
@@ -47,9 +47,11 @@ export function owedAfterSeek({ store, end }: ReadChannel, owedFrom: Offset, nex
  * To use the cursor:
  * 1. Get the next record with `peek()`, and then move past it with `moveTo()`.
  * 2. If `peek()` returns nothing and the channel has more records, await `fetch()` to load them.
- * 3. At the end of the channel, wait for a new record.
+ * 3. At the end of the channel, wait for a new record. With `flushedOnly`, call `awaitsFlush()` first.
  */
 export class AppendCursor {
+  /** True for a reader that keeps its position elsewhere. */
+  flushedOnly = false;
   #at: Offset;
   #page: ReadPage | undefined;
   #pageAt = 0;
@@ -89,7 +91,19 @@ export class AppendCursor {
   }
 
   get behind(): boolean {
-    return this.#at < this.channel.end;
+    return this.#at < this.#end;
+  }
+
+  get #end(): Offset {
+    const { end, store } = this.channel;
+    return this.flushedOnly ? Math.min(end, flushedEnd(store)) : end;
+  }
+
+  /** Returns true if only a flush keeps the cursor from going on, and then calls `wake` after it. */
+  awaitsFlush(wake: () => void): boolean {
+    if (this.behind || this.#at >= this.channel.end) return false;
+    this.channel.store.flushed?.onceAdvanced(wake);
+    return true;
   }
 
   /** Returns the next matching record if it is in memory, and moves the cursor to its offset. */
@@ -126,10 +140,12 @@ export class AppendCursor {
 
   #find(): StoredRecord | undefined {
     const page = this.#page;
+    const end = this.#end;
     if (page !== undefined) {
       for (const { records } = page; this.#pageAt < records.length; this.#pageAt++) {
         const record = records[this.#pageAt];
         if (record.offset < this.#at) continue;
+        if (record.offset >= end) return void (this.#at = Math.max(this.#at, end));
         this.#at = record.offset;
         if (record.message.topic !== ERASED_TOPIC) return record;
         if (isLost(record.message)) this.#passLost(record.offset);
@@ -138,8 +154,8 @@ export class AppendCursor {
       this.#searchedTo = page.end;
       this.#leavePage();
     }
-    this.#at = Math.max(this.#at, Math.min(this.#searchedTo, this.channel.end));
-    for (;; this.#at++) {
+    this.#at = Math.max(this.#at, Math.min(this.#searchedTo, end));
+    for (; this.#at < end; this.#at++) {
       const record = this.channel.tail.at(this.#at);
       if (record === undefined) return undefined;
       const filters = this.#filters();

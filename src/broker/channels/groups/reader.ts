@@ -24,6 +24,7 @@ import {
   withDone,
 } from "../append/acknowledged.ts";
 import type { AppendChannel } from "../append/channel.ts";
+import { mustAwaitFlush } from "../../peers/places.ts";
 import { AppendCursor, owedAfterSeek } from "../append/cursor.ts";
 import { GroupExpiry } from "./expiry.ts";
 import { GroupHandovers, type RestoredHandover } from "./handovers.ts";
@@ -439,11 +440,17 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     return true;
   };
 
+  readonly #flushed = () => this.group.pumpSoon();
+
   #isNext(member: Member, { record, lane }: OpenRecord): boolean {
     const { members } = this.group;
     const { session } = member;
     if (members.ordered && lane.out > 0 && lane.holder !== session) return false;
     if (!this.#attempts.admits(session)) return false;
+    if (mustAwaitFlush(session, this.channel.store, record.offset)) {
+      this.channel.store.flushed?.onceAdvanced(this.#flushed);
+      return false;
+    }
     return qosOf(this, record.message, member) === 2
       ? !members.awaitsPubcomp(member)
       : !this.#handovers?.isStoring(session);

@@ -158,7 +158,11 @@ export class DeadLetterMoves {
     if (record === undefined) return false;
     this.moved++;
     if (reason === "expired") this.expired++;
-    this.into.recorded(record.offset, record.message);
+    const report = () => this.into.recorded(record.offset, record.message);
+    // A power cut would bring the job back, and its dead letter would be delivered again.
+    const { flushes } = this.into.provider;
+    if (flushes === undefined) report();
+    else flushes.afterNext(report);
     this.context.log.warn("moved a job to its dead-letter channel", {
       queue: this.store.channel,
       offset: job.offset,

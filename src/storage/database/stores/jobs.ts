@@ -30,9 +30,12 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     if (this.state.maxBytes !== undefined) this.deps.writes.expectRoom(this.state, isExpected);
   }
 
+  /** Leaves out the jobs that wait for their flush, since a power cut would have them done twice. */
   async read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]> {
-    const { index: store } = this.state;
-    return this.#jobs(await this.deps.reads.read({ op: "jobs", store, from, max, maxBytes }));
+    const { index: store, ends } = this.state;
+    if (ends !== undefined && from >= ends.readable) return [];
+    const jobs = this.#jobs(await this.deps.reads.read({ op: "jobs", store, from, max, maxBytes }));
+    return ends === undefined ? jobs : jobs.filter(({ offset }) => offset < ends.readable);
   }
 
   overdue(

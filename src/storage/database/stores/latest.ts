@@ -1,6 +1,7 @@
 import { fromMilliseconds, type Nanoseconds } from "../../../platform/time/clock.ts";
 import type { LatestStore, Removed, Scan, ScanFilter, Spares, TopicScan } from "../../contract.ts";
 import { stampOf, type ValueStamp } from "../../contract/latest.ts";
+import { isOwnStore } from "../../channels/channel_data.ts";
 import type { TopicPrefixes } from "../../index/topic_prefixes.ts";
 import { EVERY_TOPIC, pastBranch, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
@@ -39,6 +40,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     this.deps.writes,
     (topics) => this.#areStored(topics),
   );
+  /** Retained messages and notes are read without a wait for the disk. */
+  readonly #isOfChannel = !isOwnStore(this.channel);
   #lookups = 0;
   #listed = false;
 
@@ -104,7 +107,20 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
       store: this.state.index,
       topic,
     });
-    return this.unpack(found)[0];
+    return (await this.#readable(found))[0];
+  }
+
+  /**
+   * Waits for the flush of the values whose publishers wait for it. The values that they have replaced
+   * are gone, so nothing could be returned in their place.
+   */
+  async #readable(pack: RecordPack): Promise<StoredRecord[]> {
+    const values = this.unpack(pack);
+    const { ends } = this.state;
+    if (ends !== undefined && this.#isOfChannel) {
+      await ends.untilReadable(values.reduce((newest, { offset }) => Math.max(newest, offset), 0));
+    }
+    return values;
   }
 
   rewrite(topic: string, payload: Uint8Array): Promise<void> {
@@ -150,7 +166,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   async #storedSets(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]> {
     const read = { op: "valueSets", store: this.state.index, filters, maxBytes } as const;
     const { records, counts } = await this.deps.reads.read<ValueSetsAnswer>(read);
-    const values = this.unpack(records);
+    const values = await this.#readable(records);
     return counts.map((count) => values.splice(0, count));
   }
 
@@ -158,7 +174,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
    * If a message with a large payload was replaced in the meantime, the newer message is returned.
    */
   async #whole(pack: RecordPack, deletions: boolean): Promise<StoredRecord[]> {
-    const page = this.unpack(pack);
+    const page = await this.#readable(pack);
     if (pack.leftOut === undefined) return page;
     const current = ({ message }: StoredRecord) => this.get(message.topic);
     const whole = await this.withLargePayloads(
