@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Copying } from "../broker/publishing/copies.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
@@ -144,15 +145,24 @@ export abstract class BridgeBase {
 
   /** Messages that reach storage after this call are forwarded at the broker's next start. */
   async stop(): Promise<void> {
-    const { clock } = this.deps.context;
+    const { clock, timers } = this.deps.context;
+    if (this.deps.connected) await endsWithin(this.#sendUnflushed(), GOODBYE_MS, timers);
     const deadline = clock.monotonic() + GOODBYE_MS;
     this.deps.stopped = true;
     this.#uncount?.();
     this.retry.reset();
     while (this.awaitsAnswer && clock.monotonic() < deadline) await this.moment();
     await this.end();
-    await endsWithin(this.deps.losses.save(), GOODBYE_MS, this.deps.context.timers);
+    await endsWithin(this.deps.losses.save(), GOODBYE_MS, timers);
     await this.outbox.parking.budget.save();
+  }
+
+  /** Lets the records leave that wait only for a flush. */
+  async #sendUnflushed(): Promise<void> {
+    if (this.rules.every(({ sources }) => sources.every(({ lag }) => lag === 0))) return;
+    // A provider logs its failed flush, and the records then wait for the next start.
+    await Promise.allSettled(this.broker.providers.values().map(({ flushes }) => flushes?.all()));
+    await nextTurn();
   }
 
   protected moment(): Promise<void> {

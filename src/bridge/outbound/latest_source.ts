@@ -13,6 +13,8 @@ import { Note } from "../notes.ts";
 import type { BridgeLane } from "./lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { Erasures } from "../../broker/erasures.ts";
+import { UnflushedChanges, type ValueChange } from "./unflushed_changes.ts";
+import { flushedEnd } from "../../storage/contract.ts";
 
 const SCAN_PAGE = 256;
 /**
@@ -22,17 +24,10 @@ const SCAN_PAGE = 256;
 const VALUES_IN_HAND = 1_024;
 const SMALL_BYTES = 4_096;
 
-interface ValueChange {
-  readonly offset: Offset;
-  readonly timestamp: Nanoseconds;
-  readonly message: Message | undefined;
-  readonly erasures: Erasures;
-}
-
 /**
  * Forwards a `latest` channel to a remote broker. When a topic changes, only its newest value is
  * sent. The lowest unacknowledged offset is stored, so that unsent changes are found again after a
- * restart.
+ * restart. A change is sent only after its flush.
  */
 export class LatestSource implements BridgeSource {
   /** The changes that wait to be sent, by topic, in offset order. */
@@ -40,6 +35,7 @@ export class LatestSource implements BridgeSource {
   /** Kept between calls, because a new iterator would have to skip all deleted entries again. */
   #turn = this.#waiting.entries();
   readonly #sending = new Map<string, ValueChange>();
+  readonly #unflushed = new UnflushedChanges();
   readonly #position: StoredPosition;
   #next: Offset;
   #bytes = 0;
@@ -107,7 +103,11 @@ export class LatestSource implements BridgeSource {
       }
     }
     found.sort(([, a], [, b]) => a.offset - b.offset);
-    for (const [topic, change] of found) this.#waiting.set(topic, change);
+    for (const [topic, change] of found) {
+      const end = change.offset + 1;
+      if (end <= flushedEnd(this.channel.store)) this.#waiting.set(topic, change);
+      else this.#awaitFlush(topic, change, end);
+    }
   }
 
   get bytes(): number {
@@ -115,15 +115,15 @@ export class LatestSource implements BridgeSource {
   }
 
   get lag(): number {
-    return this.#waiting.size + this.#sending.size;
+    return this.#waiting.size + this.#sending.size + this.#unflushed.size;
   }
 
   pendingTopics(): ReadonlySet<string> {
-    return new Set([...this.#waiting.keys(), ...this.#sending.keys()]);
+    return new Set([...this.#waiting.keys(), ...this.#sending.keys(), ...this.#unflushed.topics()]);
   }
 
   holds(topic: string): boolean {
-    return this.#waiting.has(topic) || this.#sending.has(topic);
+    return this.#waiting.has(topic) || this.#sending.has(topic) || this.#unflushed.has(topic);
   }
 
   get since(): Nanoseconds | undefined {
@@ -131,7 +131,7 @@ export class LatestSource implements BridgeSource {
   }
 
   get #oldest(): ValueChange | undefined {
-    let oldest = this.#waiting.values().next().value;
+    let oldest = this.#waiting.values().next().value ?? this.#unflushed.oldest;
     for (const change of this.#sending.values()) {
       if (oldest === undefined || change.offset < oldest.offset) oldest = change;
     }
@@ -144,10 +144,11 @@ export class LatestSource implements BridgeSource {
    */
   changed(offset: Offset, message: BorrowedMessage): void {
     const { topic, timestamp, payload } = message;
-    if (this.#waiting.delete(topic)) this.rule.deps.unsent.superseded++;
-    if (!this.rule.takes(message)) return;
-    const inHand = this.#waiting.size < VALUES_IN_HAND && payload.length <= SMALL_BYTES;
+    if (!this.rule.takes(message)) return this.#forget(topic);
+    const others = this.#waiting.size - Number(this.#waiting.has(topic)) + this.#unflushed.size;
+    const inHand = others < VALUES_IN_HAND && payload.length <= SMALL_BYTES;
     if (offset === 0 && !inHand) {
+      this.#forget(topic);
       return this.rule.deps.notSent(
         "live_queue_full",
         topic,
@@ -155,12 +156,40 @@ export class LatestSource implements BridgeSource {
       );
     }
     this.#next = Math.max(this.#next, offset + 1);
-    this.#waiting.set(topic, {
+    const { store } = this.channel;
+    const change = {
       offset: offset || this.#next,
       timestamp,
       message: inHand ? ownedMessage(message) : undefined,
-      erasures: Erasures.from(this.channel.store),
-    });
+      erasures: Erasures.from(store),
+    };
+    if (this.#unflushed.size === 0 && this.#next <= flushedEnd(store)) this.#queue(topic, change);
+    else this.#awaitFlush(topic, change, this.#next, message);
+  }
+
+  #forget(topic: string): void {
+    this.rule.deps.unsent.superseded += Number(this.#waiting.delete(topic)) +
+      this.#unflushed.delete(topic);
+  }
+
+  #awaitFlush(topic: string, change: ValueChange, end: Offset, message?: BorrowedMessage): void {
+    if (this.#unflushed.add(topic, change, end, message)) this.rule.deps.unsent.superseded++;
+    this.channel.store.flushed?.onceAdvanced(this.#flushed);
+  }
+
+  readonly #flushed = () => {
+    const { store } = this.channel;
+    for (const { topic, change, message } of this.#unflushed.take(flushedEnd(store))) {
+      this.#queue(topic, { ...change, message });
+      // A value that cannot leave at once stays in memory only if it would have without the wait.
+      if (message !== change.message && this.#waiting.has(topic)) this.#waiting.set(topic, change);
+    }
+    if (this.#unflushed.size > 0) store.flushed?.onceAdvanced(this.#flushed);
+  };
+
+  #queue(topic: string, change: ValueChange): void {
+    if (this.#waiting.delete(topic)) this.rule.deps.unsent.superseded++;
+    this.#waiting.set(topic, change);
     this.tick();
   }
 
@@ -172,8 +201,9 @@ export class LatestSource implements BridgeSource {
         rounds++;
       } else if (!this.#sending.has(next.value[0])) {
         const [topic, change] = next.value;
-        if (change.message === undefined) void this.#fetch(topic, change);
-        else this.#send(topic, change, change.message);
+        if (change.message !== undefined) this.#send(topic, change, change.message);
+        // Storage has only the newest value of a topic.
+        else if (!this.#unflushed.has(topic)) void this.#fetch(topic, change);
       }
     }
   }

@@ -84,7 +84,8 @@ interface TakenRecord {
  * After a restart, forwarding resumes at the saved position.
  *
  * A crash causes the records after that position to be sent again. To limit these duplicates, the
- * bridge sends at most Receive Maximum records beyond the saved position.
+ * bridge sends at most Receive Maximum records beyond the saved position. It sends only flushed
+ * records, because the peer remembers their offsets.
  */
 export class LogSource implements BridgeSource {
   /** The acknowledged offsets that the stored read position does not include yet. */
@@ -137,6 +138,7 @@ export class LogSource implements BridgeSource {
         this.losses.addUnread("damage", subtract([[start, end]], this.#hidden));
       },
     );
+    this.#cursor.flushedOnly = true;
     this.losses = new LogLosses(rule, log, stored?.offset);
     this.#removed = new RemovedRecords(log.channel, log.passed);
     this.#readSize = new ReadSize(rule.deps.context);
@@ -324,7 +326,10 @@ export class LogSource implements BridgeSource {
     }
     if (this.#unstored.length * 2 >= window) this.#position.hurry();
     if (!this.#reading && this.#wantsMore && this.#cursor.behind) void this.#fetch();
+    this.#cursor.awaitsFlush(this.#flushed);
   }
+
+  readonly #flushed = () => this.fill();
 
   #send({ offset, topic, message, erasures }: ReadRecord): void {
     const { timestamp, payload: { length: bytes } } = message;
