@@ -4,6 +4,7 @@ import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { traceRefusal } from "../broker/refusals/refusing.ts";
 import { isExpired } from "../broker/session/delivery.ts";
 import { HttpError, type HttpResponse } from "../listeners/http/message.ts";
+import { flushedEnd } from "../storage/contract.ts";
 import type { StoredRecord } from "../storage/record.ts";
 import { isSystem, topicFault } from "../topics/filter.ts";
 import { recordJson } from "./records/record_json.ts";
@@ -84,8 +85,8 @@ async function readRefusal(
 }
 
 /**
- * Returns the retained message of a topic, its value in a `latest` channel, or its newest record
- * in an `append` channel. The offset is 0 outside channels.
+ * Returns the retained message of a topic, its value in a `latest` channel, or its newest flushed
+ * record in an `append` channel. The offset is 0 outside channels.
  * @throws HttpError for a topic of a queue, or StorageFailure
  */
 async function currentRecord(broker: HttpCore, topic: string): Promise<StoredRecord | undefined> {
@@ -101,7 +102,7 @@ async function currentRecord(broker: HttpCore, topic: string): Promise<StoredRec
       from: undefined,
       to: undefined,
     });
-    return (await records.newest(1, (record) => record))[0];
+    return (await records.newest(1, (record) => record, flushedEnd(channel.store)))[0];
   }
   const record = await (channel?.store ?? broker.retained).get(topic);
   if (record === undefined) {

@@ -173,13 +173,17 @@ export class RecordEvents implements BodyStream {
     return `event: ${name}\nid: ${next}\ndata: {"next":"${next}"}\n\n`;
   }
 
-  /** Waits for a matching record, the next heartbeat, the end of the range or that of the login. */
+  readonly #flushed = () => this.#wake?.();
+
+  /** Waits for a matching record or its flush, the next heartbeat, or the end of the range or login. */
   async #follow(): Promise<void> {
     const { reader, to, context: { clock, timers } } = this;
     if (reader.abandoned) return;
     reader.rights.checkLogin();
     reader.release();
-    this.#following = true;
+    // A matching record may already have been reported, and wait for its flush.
+    this.#following ||= reader.at >= reader.channel.end;
+    if (!this.#following) reader.channel.store.flushed?.onceAdvanced(this.#flushed);
     const toEnd = to?.kind === "time" && reader.end === Infinity
       ? toMilliseconds(to.time - clock.wall()) + 1
       : Infinity;

@@ -7,6 +7,7 @@ import { offsetOfTarget } from "../../broker/control/seek.ts";
 import type { SeekTarget } from "../../broker/control/seek_target.ts";
 import { readAhead } from "../../broker/read_ahead.ts";
 import { type Clock, withoutStep } from "../../platform/time/clock.ts";
+import { flushedEnd } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import { checksumOfReceived, checksumOfSkipped, isSigned, type RecordCursor } from "./cursor.ts";
@@ -29,11 +30,16 @@ export async function startOffset(
     const { cursor } = from;
     const known = await checkCursor(store, cursor, (offset) => messageAt(channel, offset));
     const offset = cursor.after + 1;
-    if (chooses || known || offset === store.next() || isSigned(name, cursor)) return offset;
-  } else if (chooses || from.kind === "end") {
+    if (chooses || known || offset >= flushedEnd(store) || isSigned(name, cursor)) return offset;
+  } else if (from.kind === "end") return flushedEnd(store);
+  else if (chooses) {
     const place = await withoutStep(clock, () => offsetOfTarget(store, from, clock.wall(), clock));
-    if (typeof place === "number") return place;
-    throw badPosition(place.word === "below-floor" ? "below-floor" : "beyond-end", store);
+    if (typeof place !== "number") {
+      throw badPosition(place.word === "below-floor" ? "below-floor" : "beyond-end", store);
+    }
+    // The caller's first cursor names the record before this place, so that must survive a power cut.
+    if (place > flushedEnd(store)) await channel.provider.flushes?.all();
+    return place;
   }
   throw new ReadRefusal(
     "not-allowed",

@@ -8,6 +8,7 @@ import { setImmediate } from "node:timers";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
+import { flushedEnd } from "../../storage/contract.ts";
 import { inRanges, type OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
@@ -73,7 +74,7 @@ export class RecordReader {
     this.#hidden = start.cursor ? hiddenFrom(start.cursor, channel.purged) : channel.purged;
     const { store, tail } = channel;
     // A publisher may have its answer before the channel has told its subscribers of the record.
-    // The store's end includes that record, and like the channel's it counts only commits.
+    // The store's end includes that record.
     const committed = {
       store,
       tail,
@@ -91,15 +92,16 @@ export class RecordReader {
         channel.passedGap(rights.caller.name, "consumer", start, Math.min(end, this.end));
       },
     );
+    this.#log.flushedOnly = true;
   }
 
   get at(): Offset {
     return this.#at;
   }
 
-  /** Whether a part of the range is stored and has not been taken. */
+  /** Whether a part of the range is flushed and has not been taken. */
   get behind(): boolean {
-    return this.midRecord || this.#at < Math.min(this.end, this.channel.store.next());
+    return this.midRecord || this.#at < Math.min(this.end, flushedEnd(this.channel.store));
   }
 
   get midRecord(): boolean {
@@ -155,9 +157,10 @@ export class RecordReader {
     this.rights.checkLogin();
   }
 
-  /** Moves on to `offset`. The caller knows that no record before it matches the filters. */
+  /** Moves on towards `offset`. The caller knows that no record before it matches the filters. */
   skipTo(offset: Offset): void {
-    if (offset > this.#at) this.#moveTo(Math.min(offset, this.end));
+    const to = Math.min(offset, flushedEnd(this.channel.store));
+    if (to > this.#at) this.#moveTo(Math.min(to, this.end));
   }
 
   /** Frees the records that were read ahead. The reader can go on afterwards. */

@@ -1,6 +1,6 @@
 import type { Log } from "../../platform/log/log.ts";
 import { HttpError } from "../../listeners/http/message.ts";
-import { type AppendStore, StorageFailure } from "../../storage/contract.ts";
+import { type AppendStore, flushedEnd, StorageFailure } from "../../storage/contract.ts";
 
 const STATUSES = {
   "malformed": 400,
@@ -39,14 +39,14 @@ const POSITION_REASONS = {
 
 export function badPosition(
   word: keyof typeof POSITION_REASONS,
-  store: Pick<AppendStore, "floor" | "next">,
+  store: Pick<AppendStore, "floor" | "next" | "flushed">,
 ): ReadRefusal {
   return new ReadRefusal(
     word,
     `${
       POSITION_REASONS[word]
     }. Start again with from=0 for the oldest record, or from=-1 for new ones`,
-    { floor: store.floor(), end: store.next() },
+    { floor: store.floor(), end: flushedEnd(store) },
   );
 }
 

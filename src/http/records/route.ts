@@ -1,6 +1,7 @@
 /** `GET /v1/channels/<name>/records`: a range of an `append` channel, as a page or as events. */
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
+import { flushedEnd } from "../../storage/contract.ts";
 import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 import type { ApplicationRoute, HttpCall } from "../route.ts";
 import { refusalResponse } from "../statuses.ts";
@@ -66,7 +67,7 @@ async function openReader(
     cursor: start.kind === "cursor" ? start.cursor : undefined,
     atFloor: start.kind === "floor",
   }, context);
-  reader.end = Math.min(end ?? Infinity, follows ? Infinity : channel.store.next());
+  reader.end = Math.min(end ?? Infinity, follows ? Infinity : flushedEnd(channel.store));
   return reader;
 }
 
