@@ -16,6 +16,10 @@ export interface SiteOptions {
   /** True puts the channels into a provider of their own. */
   readonly apart?: boolean;
   readonly listen?: string;
+  /** Further channels. */
+  readonly channels?: string;
+  /** Further top-level keys of the configuration. */
+  readonly more?: string;
 }
 
 export const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
@@ -61,12 +65,13 @@ export class CardSite implements AsyncDisposable {
   readonly #clients = new DisposableStack();
 
   private constructor(private readonly options: SiteOptions) {
-    const { acknowledge, apart, listen } = options;
+    const { acknowledge, apart, listen, channels = "", more } = options;
     const { card } = this;
     const storage = apart ? "other" : "store";
     this.server = new InProcessServer({
       acknowledge,
       listen,
+      more,
       providerKeys: "read_connections: 0",
       otherProviders: ({ directory }) =>
         `other: {type: sqlite, file_path: ${directory}/other.db` +
@@ -75,7 +80,7 @@ export class CardSite implements AsyncDisposable {
         `http: {listen: {tcp: {address: 127.0.0.1:${this.httpPort}}}}\n` +
         `amqp: {listen: {tcp: {address: 127.0.0.1:${this.amqpPort}}}}`,
       channels: `log: {type: append, storage: ${storage}, start: tail}\n` +
-        `jobs: {type: queue, storage: ${storage}}`,
+        `jobs: {type: queue, storage: ${storage}}\n${channels}`,
       ingest: "routes: [{filter: meter/#, table: readings, columns: {n: INTEGER}}]",
       sqlite: class extends SqliteProvider {
         constructor(given) {
