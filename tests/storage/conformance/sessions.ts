@@ -316,7 +316,9 @@ export function sessionsScript(subject: Subject): void {
     assert.equal(await groupsOf(store), `${GROUP}@6[5]`);
     // One that ends with its connection holds no group.
     await store.begin(session("d", { ...member, expiry: 0 }), 1, "answering");
-    await store.begin(session("c"), 1, "answering");
+    // A store whose answers wait for flushes ends only the groups that it is told of.
+    const end = store.flushes === undefined ? [] : [GROUP];
+    await store.begin(session("c"), 1, "answering", [], undefined, end);
     assert.equal(await groupsOf(store), "");
     await store.save(session("c", member), "answering", {
       found: [{ name: GROUP, cursor: 7, returned: [] }],

@@ -21,7 +21,7 @@ async function openSqlite(readConnections: number, bound?: Bound): Promise<Opene
       filePath: `${directory}/main.db`,
       maxBytes: bound?.maxBytes,
       reserveBytes: bound?.reserveBytes ?? 0,
-      acknowledge: "committed",
+      acknowledge: "synced",
       publishCommit: { kind: "collecting" },
       readConnections,
       flushIntervalMs: 150,
