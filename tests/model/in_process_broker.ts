@@ -170,7 +170,7 @@ export class InProcessBroker implements TestBroker {
     return new SqliteProvider({
       ...common,
       filePath: this.#path(),
-      acknowledge: "committed",
+      acknowledge: "synced",
       publishCommit: { kind: "collecting" },
       readConnections: 0,
       flushIntervalMs: 150,
@@ -279,6 +279,8 @@ export class InProcessBroker implements TestBroker {
     for (let turns = 0, still = 0; still < 2; turns++) {
       if (turns > MOST_TURNS) throw new Error("the broker does not come to rest");
       still = await this.#turn() ? 0 : still + 1;
+      // The clock stands still, so publishes would wait forever for others to share their commit.
+      if (still === 1) this.#life.provider.endSharing?.();
     }
     this.#hasJumped = false;
   }
@@ -292,6 +294,7 @@ export class InProcessBroker implements TestBroker {
   }
 
   async passStoreAfter(): Promise<void> {
+    this.#life.provider.endSharing?.();
     const { waiting } = this.core.publisher.direct;
     if (waiting.bytes > 0) await this.settle();
     if (waiting.bytes > 0) await this.pass(this.#configuration.session.storeAfterMs!);

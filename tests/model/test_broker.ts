@@ -28,7 +28,7 @@ export interface TestBroker {
   /** Lets the broker do all that it can without time passing. */
   settle(): Promise<void>;
   pass(ms: number): Promise<void>;
-  /** Lets `store_after` pass, if a publish waits for a subscriber that does not answer. */
+  /** Ends the waits of publishes for a shared commit, and for a subscriber that does not answer. */
   passStoreAfter(): Promise<void>;
   /** As `kill -9`, and a start on what is kept, `downMs` later. */
   crash(downMs: number): Promise<void>;

@@ -223,7 +223,8 @@ export class Connection {
       message.seen = true;
       if (session!.durable && qos > 0 && message.sentOrder === undefined) {
         message.sentOrder = facts.nextEvent();
-        message.sentFirst = !message.written;
+        message.sentUnwritten = !message.written;
+        message.sentFirst = message.sentUnwritten && message.tookDirectWay;
       }
     }
     if (qos > 0 && !client.holds) this.acknowledge(delivery);

@@ -23,7 +23,10 @@ export interface Published {
   seen?: boolean;
   /** The place among all events of its first delivery that a durable session must acknowledge. */
   sentOrder?: number;
-  /** That delivery came before any write. */
+  /** That delivery came before any write. A message on the stored way may go ahead of its commit too. */
+  sentUnwritten?: boolean;
+  tookDirectWay?: boolean;
+  /** It was sent on the direct way, before any write. */
   sentFirst?: boolean;
 }
 

@@ -100,7 +100,9 @@ export function excuse(facts: Facts, crashed: boolean, failed: ReadonlySet<strin
     // On either way, only the first start after a crash knows that a delivery without a row may have gone.
     delivery.mayLoseDup = delivery.mayBeForgotten;
     if (crashed || !message.written && failed.has("records")) delivery.mayBeForgotten = true;
-    if (rowsLost || crashed && message.sentFirst && !message.accepted) delivery.mayChangeId = true;
+    if (rowsLost || crashed && message.sentUnwritten && !message.accepted) {
+      delivery.mayChangeId = true;
+    }
     if (rowsLost || crashed && heardAt > facts.acksStoredAt) delivery.mayRepeat = qos < 2;
   }
 }

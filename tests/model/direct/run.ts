@@ -1,4 +1,5 @@
 /** Carries one scenario out against a broker in this process, and throws at the first broken promise. */
+import { DirectWay } from "../../../src/broker/publishing/direct/direct_way.ts";
 import { acl } from "../../auth/support.ts";
 import { loadOptions } from "../../support/assembly.ts";
 import { InProcessBroker } from "../in_process_broker.ts";
@@ -49,6 +50,16 @@ users: {${users.join(", ")}}
   );
 }
 
+/** A client cannot tell the direct way from a delivery that goes ahead of its commit. */
+function noteWays(facts: Facts): Disposable {
+  const { take } = DirectWay.prototype;
+  DirectWay.prototype.take = function (accepted, callback, token) {
+    const message = facts.messages.get(new TextDecoder().decode(accepted.message.payload))!;
+    return message.tookDirectWay = take.call(this, accepted, callback, token);
+  };
+  return { [Symbol.dispose]: () => void (DirectWay.prototype.take = take) };
+}
+
 /** `withKey` is false for a broker that never has the key. `covered` is told each switch. */
 export async function run(
   scenario: Scenario,
@@ -61,6 +72,7 @@ export async function run(
   }));
   const facts = new Facts(clients, () => broker.now);
   const disk = new Disk(facts);
+  using _ways = noteWays(facts);
   await using broker = await InProcessBroker.open("sqlite", {
     configuration: configurations.get(withKey ? KEY_MS : undefined),
     acl: aclOf(clients),
