@@ -141,3 +141,54 @@ Deno.test("the age of what is not on the disk: from the oldest commit that no fl
   assert.equal(rig.flusher.unflushedMs, 0);
   rig.stop();
 });
+
+Deno.test("X43 after a slow flush, the next waits for the clients that were answered", async () => {
+  const rig = new FlusherRig();
+  const publish = (count: number) => {
+    rig.flusher.committed();
+    rig.flusher.whenFlushed(() => {}, count);
+  };
+  const flush = async (ms: number) => {
+    rig.pass(ms);
+    await rig.end();
+  };
+  publish(10);
+  publish(10);
+  await flush(10);
+  publish(9);
+  assert.equal(rig.started, 1);
+  publish(1);
+  assert.equal(rig.started, 2);
+
+  // If they do not come, the pause ends after half of the flush's time, or after 20 ms.
+  for (const [flushMs, pauseMs] of [[10, 5], [2_000, 20]]) {
+    const { started } = rig;
+    publish(1);
+    await flush(flushMs);
+    rig.pass(pauseMs - 1);
+    assert.equal(rig.started, started);
+    rig.pass(1);
+    assert.equal(rig.started, started + 1);
+  }
+
+  // A client that is alone never waits for a pause.
+  await flush(10);
+  publish(1);
+  assert.equal(rig.started, 5);
+  rig.stop();
+});
+
+Deno.test("afterNext starts no flush, and waits on through a failed one", async () => {
+  const rig = new FlusherRig();
+  let calls = 0;
+  rig.flusher.committed();
+  rig.flusher.afterNext(() => calls++);
+  assert.equal(rig.started, 0);
+  rig.pass(INTERVAL_MS);
+  await rig.end(new Error("Input/output error"));
+  rig.pass(INTERVAL_MS);
+  assert.equal(calls, 0);
+  rig.recoveries.shift()!(true);
+  assert.equal(calls, 1);
+  rig.stop();
+});
