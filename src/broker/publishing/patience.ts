@@ -15,6 +15,9 @@ const SILENT_MS = 500;
  */
 const HELD_UP = { silentMs: 100, times: 3, distrustMs: 5_000 };
 
+/** The window shrinks to this part each time that all is answered, so that an old burst is forgotten. */
+const WINDOW_KEPT = 0.9;
+
 /** Follows the publishes of one connection. */
 export class Patience {
   /** True if one of the connection's unanswered publishes may be waiting for others. */
@@ -75,7 +78,7 @@ export class Patience {
     const now = this.#answeredAt = this.clock.monotonic();
     if (this.#waits && this.#sentInWindow) this.#judgeWait(now);
     this.#waits = false;
-    this.#window = Math.max(this.#peak, this.#window >> 1);
+    this.#window = Math.max(this.#peak, Math.floor(this.#window * WINDOW_KEPT));
     this.#peak = 0;
   }
 
