@@ -39,6 +39,8 @@ interface InboxEntry {
   request: RelayedRequest | undefined;
   screened?: true;
   heard?: true;
+  /** Those who have got the message ahead of a write that failed, and so do not get it again. */
+  reached?: WeakSet<object>;
 }
 
 /**
@@ -347,7 +349,9 @@ export class Inbox {
   ): void {
     const request = entry.request!;
     const answered = (_token: number, refusal: Refusal | undefined) => decided(refusal);
-    const callback = { answered, joint, waitsForRoom: true, silentAtQos0: entry.packet.qos === 0 };
+    const reached = entry.reached ??= new WeakSet();
+    const silentAtQos0 = entry.packet.qos === 0;
+    const callback = { answered, joint, reached, waitsForRoom: true, silentAtQos0 };
     const { publisher } = this.broker;
     const rules = this.#access?.rules;
     if (this.screening.isForTables(request)) {

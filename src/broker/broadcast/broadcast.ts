@@ -139,6 +139,13 @@ export class Broadcast {
     if (live.length > 0) this.#offer(new Outgoing(message, 0, bytes), live);
   }
 
+  /** Like `deliver`, but each session first gets the stored messages that wait for it. */
+  deliverBehindLog(message: Message, live: readonly Session[], bytes: number): void {
+    const outgoing = new Outgoing(message, 0, bytes);
+    outgoing.followsLog = true;
+    this.#offer(outgoing, live);
+  }
+
   /** Like `deliver`, but the payload is copied only if a session has to keep it. */
   deliverBorrowed(message: BorrowedMessage, live: readonly Session[]): void {
     this.#offer(Outgoing.ofBorrowed(message, live.length), live);

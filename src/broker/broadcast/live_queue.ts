@@ -26,7 +26,7 @@ import {
 const UNCHECKED = -1;
 
 /** It is no `Outgoing`, which takes twice the memory. */
-interface QueuedDelivery extends Pick<Outgoing, "message" | "bytes" | "atOnce"> {
+interface QueuedDelivery extends Pick<Outgoing, "message" | "bytes" | "atOnce" | "followsLog"> {
   readonly grant: SubscriptionGrant;
   readonly qos: QoS;
   /** The version of the subscriptions and rights that were checked when it was queued. */
@@ -38,7 +38,7 @@ interface QueuedDelivery extends Pick<Outgoing, "message" | "bytes" | "atOnce"> 
 }
 
 /** The memory of a `QueuedDelivery`, without its message. */
-const QUEUED_BYTES = 108;
+const QUEUED_BYTES = 116;
 
 /**
  * A point in the sequence of messages for one session. It has two parts, because the session has
@@ -87,7 +87,8 @@ export function fallBackOnMemory(session: Session): void {
  * messages of one topic can be in different queues. If the newer one has the RETAIN flag, it must
  * still arrive last. Two rules ensure this:
  * - A message in storage is sent only after all older messages in memory.
- * - A message in memory with the RETAIN flag is sent only after all older messages in storage.
+ * - A message in memory with the RETAIN flag is sent only after all older messages in storage. So is
+ *   one that was published while an older one of its topic was being stored.
  */
 class LiveQueue implements DeliverySource, MessageSource, Borrower {
   readonly #waiting = new ExpiringFifo<QueuedDelivery>();
@@ -173,15 +174,18 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
   }
 
   /** Returns true if the order allows the message at the head of the queue to go. */
-  #isDue(message: BorrowedMessage, logEnd: Offset): boolean {
+  #isDue(
+    { message, followsLog }: Pick<Outgoing<BorrowedMessage>, "message" | "followsLog">,
+    logEnd: Offset,
+  ): boolean {
     if (this.#held !== undefined && this.#taken >= this.#held.queued) return false;
-    const followsLog = message.retain || message.qos > 0 && this.#standsInForLog;
-    return !followsLog || this.#logHasSent(logEnd);
+    const waits = followsLog || message.retain || message.qos > 0 && this.#standsInForLog;
+    return !waits || this.#logHasSent(logEnd);
   }
 
   offer(outgoing: Outgoing<BorrowedMessage>, grant: SubscriptionGrant): void {
     if (this.session.link === undefined) return;
-    if (this.length === 0 && this.#isDue(outgoing.message, Infinity)) {
+    if (this.length === 0 && this.#isDue(outgoing, Infinity)) {
       const verdict = admit(this, this.session, outgoing, grant);
       if (verdict === "send") send(this, this.session, outgoing, grant);
       if (verdict !== "full" && verdict !== "undecided") return;
@@ -191,7 +195,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
 
   #queue(outgoing: Outgoing, grant: SubscriptionGrant): void {
     const { session, context } = this;
-    const { message, bytes } = outgoing;
+    const { message, bytes, followsLog } = outgoing;
     const right = askRight(this, session, message.topic, this.length > 0);
     if (right === "denied" || right === "skip") return;
     const qos = qosOf(this, message, grant);
@@ -207,7 +211,17 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     memory.grew(QUEUED_BYTES);
     const logEnd = this.#logEnd;
     this.#waiting.push(
-      { message, bytes, atOnce, grant, qos, filterVersion, logEnd, place: this.#added++ },
+      {
+        message,
+        bytes,
+        atOnce,
+        followsLog,
+        grant,
+        qos,
+        filterVersion,
+        logEnd,
+        place: this.#added++,
+      },
       expiresAt(message, context.clock, atOnce),
     );
     this.#charge(charged);
@@ -270,7 +284,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     for (let sent = 0; sent < QUANTUM && this.length > 0; sent++) {
       const queued = this.#waiting.peek()!;
       const { message, qos, bytes, logEnd } = queued;
-      if (!this.#isDue(message, logEnd) || !hasRoom(this, session, qos, bytes)) {
+      if (!this.#isDue(queued, logEnd) || !hasRoom(this, session, qos, bytes)) {
         return session.outbox.park(this);
       }
       const outgoing = new Outgoing(message, 0, bytes);

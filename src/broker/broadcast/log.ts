@@ -80,6 +80,7 @@ export class BroadcastLog implements Flushable {
   #deletedAt = -Infinity;
   #bytesSinceDeletion = 0;
   #writes = 0;
+  #written: PromiseWithResolvers<void> | undefined;
   #bytesSinceRoomCheck = 0;
   /** The monotonic time before which the queues are not searched for expired messages again. */
   #sweepFrom = -Infinity;
@@ -130,7 +131,14 @@ export class BroadcastLog implements Flushable {
   }
 
   endWrite(): void {
-    this.#writes--;
+    if (--this.#writes > 0) return;
+    this.#written?.resolve();
+    this.#written = undefined;
+  }
+
+  /** Resolves when no message is on its way into the log. Returns undefined if none is now. */
+  written(): Promise<void> | undefined {
+    return this.#writes === 0 ? undefined : (this.#written ??= Promise.withResolvers()).promise;
   }
 
   /**

@@ -123,7 +123,7 @@ export class PeerPublisher extends Publisher {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
           if (arrival.id === undefined) joint?.lacksReceipts();
-          const { user, address, silentAtQos0, waitsForRoom, withheld } = callback;
+          const { user, address, silentAtQos0, waitsForRoom, reached, withheld } = callback;
           const answered = (_: number, why: Refusal | undefined) => answer(why);
           const markIn = arrival.record?.markIn;
           const answering = {
@@ -131,6 +131,7 @@ export class PeerPublisher extends Publisher {
             address,
             silentAtQos0,
             waitsForRoom,
+            reached,
             withheld,
             joint,
             markIn,

@@ -18,6 +18,8 @@ export class Outgoing<M extends BorrowedMessage = Message> {
   asState = false;
   /** The right to read it was checked when it was queued, and no right has changed since. */
   permitted = false;
+  /** It must not overtake the session's stored messages, because one of those is of its topic. */
+  followsLog = false;
   /** It may have been sent before a crash. */
   dup = false;
   /** Its offset in its channel, or 0 if that is not shown. Undefined for an ordinary topic. */

@@ -172,7 +172,7 @@ export class OrdinaryDelivery {
 
   /** Those who may still get an older message of the topic from the log get this one after it. */
   #sendBehindLog(message: Message, live: readonly Session[], groups: readonly ShareGroup[]): void {
-    const { order } = this.destinations.broadcast;
+    const { broadcast, broadcast: { order } } = this.destinations;
     const { now = [], later = [] } = Object.groupBy(
       live,
       (session) => session.link && logReaders.of(session)?.coming ? "later" : "now",
@@ -183,7 +183,8 @@ export class OrdinaryDelivery {
     for (const reader of readers) reader.coming++;
     order.whenQueued(order.queuing(message, this.#key), () => {
       for (const reader of readers) reader.coming--;
-      this.#offer(message, later, groups);
+      broadcast.deliverBehindLog(message, later, this.bytes);
+      this.#offer(message, NOBODY, groups);
     });
     if (message.qos === 0) order.hurry();
     else order.endSharing();
@@ -236,6 +237,9 @@ export class OrdinaryDelivery {
     if (this.#offset > 0) {
       const recipients = ahead === undefined ? this.owed : [...ahead, ...this.owed];
       this.destinations.broadcastLog.recorded(this.#offset, message, recipients, this.bytes);
+      for (const group of this.accepted.groups) {
+        if (!this.#keeping.includes(group)) group.backlog.position.bypassed();
+      }
     } else ahead?.forEach((delivery) => delivery.unstored());
     this.#fromMemory?.forEach((each) => each.offer(message, false));
   }
