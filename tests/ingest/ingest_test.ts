@@ -274,7 +274,9 @@ Deno.test("N9, T4 a row that fails refuses the publish, and nothing else of it i
   }
   using third = await house.client();
   await publish(third, "plant/readings/a", "good");
-  assert.equal(new TextDecoder().decode((await subscriber.expectPublish()).payload), "good");
+  // On the ordinary topic, both messages have gone ahead of their write.
+  for (const _qos of [1, 0]) await subscriber.expectPublish("plant/other", "bad");
+  await subscriber.expectPublish("plant/readings/a", "good");
   assert.deepEqual(rows(house), [["plant/readings/a", '{"payload":"good"}']]);
   assert.equal(house.rows("SELECT 1 FROM records WHERE channel = 'readings'").length, 1);
 });

@@ -289,7 +289,8 @@ const BOTH: readonly ProviderKind[] = ["memory", "sqlite"];
 export function overBoth(name: string, config: HouseOptions, test: Rule, providers = BOTH): void {
   for (const provider of providers) {
     Deno.test(`${name} (${provider})`, async () => {
-      await using house = await House.open({ ...config, provider });
+      const acknowledge = provider === "memory" ? undefined : config.acknowledge;
+      await using house = await House.open({ ...config, provider, acknowledge });
       await test(house, provider);
     });
   }

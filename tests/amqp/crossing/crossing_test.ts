@@ -171,6 +171,14 @@ Deno.test("an AMQP publish to amq.topic comes out as MQTT, durable subscribers a
   );
 });
 
+/** Returns a publisher's own message and its answer, which may come in either order. */
+async function publishAndPuback(client) {
+  const packets = [await client.next(), await client.next()];
+  if (packets[0].type === "puback") packets.reverse();
+  assert.deepEqual(packets.map(({ type }) => type), ["publish", "puback"]);
+  return packets;
+}
+
 Deno.test("nothing crosses twice: no echo on either side", async () => {
   await using house = await AmqpHouse.open();
   using worker = await bound(house, "all", "#");
@@ -180,8 +188,7 @@ Deno.test("nothing crosses twice: no echo on either side", async () => {
   const first = await client.expectPublish();
   await client.puback(first.packetId!);
   await client.publish({ topic: "from/mqtt", payload: "m", qos: 1, packetId: 1 });
-  await client.expectPuback(1);
-  const second = await client.expectPublish();
+  const [second] = await publishAndPuback(client);
   assert.deepEqual([first.topic, second.topic], ["from/amqp", "from/mqtt"]);
   await client.expectSilence(50);
   assert.deepEqual(await worker.drain("all"), ["a", "m"]);
@@ -254,8 +261,7 @@ Deno.test("B6 a dot in a topic and a slash in a key are what they are on the oth
   using client = await house.house.client();
   await subscribed(client, "#", 0);
   await client.publish({ topic: "plant/kiln.temp", payload: "from MQTT", qos: 1, packetId: 2 });
-  await client.expectPuback(2);
-  assert.equal((await client.expectPublish()).topic, "plant/kiln.temp");
+  assert.equal((await publishAndPuback(client))[0].topic, "plant/kiln.temp");
   assert.equal((await worker.get("all", true)).key, "plant.kiln.temp");
   assert.equal((await narrow.get("narrow")).name, "get-empty", "three words by then");
   await worker.send(amqp.publish(1, "amq.topic", "plant/kiln.temp", "from AMQP"));

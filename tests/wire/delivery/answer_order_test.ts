@@ -24,7 +24,7 @@ overBoth(
   async (house) => {
     assert.deepEqual(await orderOn(house, "log/copied"), ["publish", "puback"]);
     assert.deepEqual(await orderOn(house, "log/other"), ["puback", "publish"]);
-    assert.deepEqual(await orderOn(house, "plain/copied"), ["puback", "publish"]);
+    assert.deepEqual(await orderOn(house, "plain/copied"), ["publish", "puback"]);
   },
   ["sqlite"],
 );

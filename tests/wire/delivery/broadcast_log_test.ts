@@ -102,16 +102,16 @@ overBoth(
   },
 );
 
-test("D8.15 a broadcast for which the log has no room at all is lost to its sessions, and answered 0x00", async (house) => {
+test("D8.15 a broadcast for which the log has no room at all is lost to absent sessions, and answered 0x00", async (house) => {
   const client = await durableOn(house, "a", "t/#");
   await storedFirst(house, "t/#");
   using live = await readerOn(house, "l", "t/#");
   using writer = await house.client({ clientId: "w" });
   house.faults.refuse("submit", "full", 1);
-  await published(writer, "t/x", "lost to the durable ones");
-  await taken(live, "t/x", "lost to the durable ones");
-  await nothingMore(client);
-  assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 2);
+  await published(writer, "t/x", "lost to the absent one");
+  await taken(live, "t/x", "lost to the absent one");
+  await taken(client, "t/x", "lost to the absent one");
+  assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 1);
   const warning =
     "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
   assert.equal(house.lines(warning).length, 1);
@@ -120,7 +120,7 @@ test("D8.15 a broadcast for which the log has no room at all is lost to its sess
   await published(writer, "t/r", "retained", { retain: true });
   using later = await readerOn(house, "x", "t/r");
   await taken(later, "t/r", "retained");
-  await nothingMore(client);
+  await taken(client, "t/r", "retained");
   house.faults.refuse("submit", "full", 2);
   await writer.publish({ topic: "t/r", payload: "no", qos: 1, retain: true, packetId: 70 });
   await writer.expectPuback(70, 0x97);
@@ -132,15 +132,14 @@ test("D8.15 a broadcast for which the log has no room at all is lost to its sess
 
 test(
   "a message is not kept for a session or a group that ended while it was being stored",
-  async (house, provider) => {
+  async (house) => {
     for (const filter of ["t", "$share/g/t"]) {
       const client = await durableOn(house, "reader", filter);
       using writer = await house.client({ clientId: "writer" });
       const gate = house.faults.hold("submit");
       await writer.publish({ topic: "t", payload: "x", qos: 1, packetId: 1 });
       await until("the publish to reach its store", () => gate.waiting === 1);
-      // `store_after` has sent this one before its write.
-      if (provider === "sqlite" && filter === "t") await client.expectPublish("t", "x");
+      if (filter === "t") await client.expectPublish("t", "x");
       using successor = await house.client({ clientId: "reader" });
       await client.expectClose(0x8e);
       gate.open();

@@ -427,8 +427,11 @@ rules(
     ) => {
       using reader = await readerOn(house, "order", "order/x", 0);
       using writer = await house.client({ clientId: "orderw" });
-      const gate = house.faults.hold("submit");
-      await published(writer, "order/x", "1", { qos: 0, retain: true });
+      await writer.publish({ topic: "order/x", payload: "1", qos: 2, packetId: 1 });
+      await writer.expectPubrec(1);
+      const gate = house.faults.hold("release");
+      await writer.pubrel(1);
+      await until("the release to reach its store", () => gate.waiting === 1);
       await published(writer, "order/x", "2", { qos: 0 });
       await published(writer, "order/x", "3", { qos: 0, retain: true });
       await published(writer, "order/x", "4", { qos: 0 });
@@ -438,11 +441,12 @@ rules(
       await taken(reader, "order/x", "another's");
       await nothingMore(reader);
       gate.open();
+      await writer.expectPubcomp(1);
       for (const payload of ["1", "2", "3", "4"]) await taken(reader, "order/x", payload);
       house.faults.refuse("submit", "full", 1);
-      await published(writer, "order/x", "lost", { qos: 0, retain: true });
+      await published(writer, "order/x", "not retained", { qos: 0, retain: true });
       await published(writer, "order/x", "5", { qos: 0 });
-      await taken(reader, "order/x", "5");
+      for (const payload of ["not retained", "5"]) await taken(reader, "order/x", payload);
     },
 
     "a subscriber gets broadcasts in the order they were published, resumed or not": async (

@@ -24,7 +24,7 @@ const REFUSING = { mqtt: "wait_for_storage: false" };
 overBoth(
   "D8.20 a full disk refuses what a session or a group is owed, whether it is away or not",
   { channels: "state: {type: latest}" },
-  async (house, provider) => {
+  async (house) => {
     const away = await durableOn(house, "away", "away/#");
     await left(away);
     const { client: here } = await durable(house, "here");
@@ -39,8 +39,8 @@ overBoth(
         await writer.expectPuback(1, 0x97);
       }
     }
-    // `store_after` sends this one before the write that fails.
-    if (provider === "sqlite") await here.expectPublish("here/x", "no");
+    // The first goes ahead of the write that fails. The topic's next one does not.
+    await here.expectPublish("here/x", "no");
     await nothingMore(here);
     assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full") ?? 0, 0);
     here.close();

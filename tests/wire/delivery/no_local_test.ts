@@ -69,7 +69,8 @@ rules(
       await house.away("d10.6");
       await house.time.pass(10_000);
       await taken(other, "plain/d10.6", "will");
-      await published(other, "plain/d10.6", "other's");
+      using third = await house.client();
+      await published(third, "plain/d10.6", "other's");
       const { client: again } = await durable(house, "d10.6");
       await taken(again, "plain/d10.6", "other's");
       await nothingMore(again);

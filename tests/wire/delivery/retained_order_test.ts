@@ -65,14 +65,13 @@ rules(
         using reader = await readerOn(house, "b reader", "b/#");
         const gate = house.faults.hold("submit");
         await published(writer, "b/x", "1", AT_ONCE);
-        await nothingMore(writer);
+        await taken(reader, "b/x", "1");
         await reader.unsubscribe({ filters: ["b/#"] });
         await reader.expectUnsuback(1);
         await published(writer, "b/x", "2", AT_ONCE);
         await nothingMore(writer);
         await subscribed(reader, "b/#");
         gate.open();
-        await taken(reader, "b/x", "1");
         await taken(reader, "b/x", "2");
         await nothingMore(reader);
       },

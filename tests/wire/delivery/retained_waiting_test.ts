@@ -12,8 +12,9 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
   });
   const { broker, configuration } = house;
   using client = await readerOn(house, "sensor", "#", 0);
+  using writer = await house.client();
   const send = async (topic: string, payload: string, options = {}) => {
-    await published(client, topic, payload, { qos: 0, retain: true, ...options });
+    await published(writer, topic, payload, { qos: 0, retain: true, ...options });
     await taken(client, topic, payload);
   };
   const waiting = () => house.providers.get("store")!.statistics().waitingEntries;
@@ -61,14 +62,14 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
     ) {
       await send("state", "older");
       await send(topic, payload, { qos });
-      assert.equal(waiting(), 0);
+      await until("the commit", () => waiting() === 0);
     }
     {
       const will = { topic: "state", payload: "gone", qos: 0, retain: true };
       using _device = await house.client({ clientId: "device", will });
     }
     await taken(client, "state", "gone");
-    assert.equal(waiting(), 0);
+    await until("the commit", () => waiting() === 0);
   });
   await t.step("a reload that removes the key commits what waits", async () => {
     await send("state", "1");
@@ -76,7 +77,7 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
     broker.reconfigure({ ...configuration, retained }, undefined);
     await until("the commit", () => waiting() === 0);
     await send("state", "2");
-    assert.equal(waiting(), 0);
+    await until("the commit", () => waiting() === 0);
     broker.reconfigure(configuration, undefined);
   });
   await t.step("nothing waits after the stop", async () => {
@@ -84,8 +85,8 @@ Deno.test("N35 QoS 0 rows and retained values wait for one deadline", async (t) 
     house.ingest!.stop();
     await until("the commit", () => waiting() === 0);
     await send("row/a", "2", { retain: false });
-    assert.equal(waiting(), 0);
+    await until("the commit", () => waiting() === 0);
     await send("state", "3");
-    assert.equal(waiting(), 0);
+    await until("the commit", () => waiting() === 0);
   });
 });

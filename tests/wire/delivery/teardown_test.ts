@@ -114,6 +114,7 @@ overBoth(
   "an ending that the store refuses after the CONNACK costs the connection, and is tried again",
   {
     channels: CHANNELS,
+    acknowledge: "committed",
   },
   async (house) => {
     const client = await durableOn(house, "a", "log/#");
@@ -132,6 +133,7 @@ overBoth(
 
 overBoth("what an ending leaves late was not refused: the session that follows goes on", {
   channels: CHANNELS,
+  acknowledge: "committed",
 }, async (house) => {
   const client = await durableOn(house, "a", "log/#");
   const holding = house.faults.hold("submit");
