@@ -60,7 +60,9 @@ function configuration(keys: string, wait = "none") {
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "127.0.0.1:${freePort()}"}}}
   retained: {qos0_commit_interval: ${wait}}
-  storage: {providers: {disk: {type: sqlite, file_path: "${database}", page_size: 512}}}
+  storage:
+    delay_deletions: false
+    providers: {disk: {type: sqlite, file_path: "${database}", page_size: 512}}
 ingest:
   routes:
     - {filter: zigbee2mqtt/+, table: zigbee, levels: {device: 2}, ${keys},
