@@ -4,7 +4,8 @@
  * than the disk's. A baseline gets the same messages at the same time. It is the executable of
  * `--beside` with its defaults, or else this one with `acknowledge: committed`.
  *
- * All sites run at once, so measure processor time with `--only` and one site.
+ * The chosen sites run at once. A busy machine lets the baseline share commits too, which lowers its
+ * bytes, so its median wait should be a few ms.
  *
  *     SAGUIN_BIN=dist/.../saguin deno run -A bench/sites.ts --beside OLD/saguin --only channel,house
  */
@@ -24,6 +25,11 @@ interface Site {
   readonly devices: number;
   /** Messages a second of all devices together. */
   readonly rate: number;
+  /**
+   * Devices take turns, as those do that report at an interval. With this, chance picks each one,
+   * so some publish again too soon to wait for a shared commit.
+   */
+  readonly inAnyOrder?: true;
   readonly channels?: string;
   readonly ingest?: string;
   readonly subscriber?: "clean" | "durable";
@@ -40,6 +46,7 @@ const SITES: Record<string, Site> = {
   table: { ...BUSY, ingest, subscriber: "clean" },
   retained: { devices: 1, rate: 50, retain: true },
   house: { devices: 50, rate: 2, channels },
+  "channel-any-order": { ...BUSY, channels, inAnyOrder: true },
   "table-durable": { ...BUSY, ingest, subscriber: "durable" },
   "channel-amqp": { ...BUSY, channels, protocol: "amqp" },
   "channel-qos2": { ...BUSY, channels, qos: 2 },
@@ -72,14 +79,20 @@ function reading(random: Random): string {
 }
 
 /** Publishes at random moments, and returns how many ms each message waited for its answer. */
-async function live(devices: Publisher[], rate: number, seconds: number): Promise<number[]> {
+async function live(
+  devices: Publisher[],
+  { rate, inAnyOrder }: Site,
+  seconds: number,
+): Promise<number[]> {
   const random = new Random(seconds);
   const moments = Array.from({ length: Math.ceil(rate * seconds) }, () => random.fraction());
   const began = performance.now();
   const waits: Promise<number>[] = [];
-  for (const moment of moments.sort((a, b) => a - b)) {
-    await sleep(Math.max(0, began + 1_000 * seconds * moment - performance.now()));
-    const [n, sentAt] = [random.below(TOPICS), performance.now()];
+  for (const [turn, moment] of moments.sort((a, b) => a - b).entries()) {
+    // On a busy machine even the shortest sleep is long, and would lower the rate.
+    const earlyMs = began + 1_000 * seconds * moment - performance.now();
+    if (earlyMs > 0) await sleep(earlyMs);
+    const [n, sentAt] = [inAnyOrder ? random.below(TOPICS) : turn % TOPICS, performance.now()];
     const answer = devices[n % devices.length].publish(`site/device-${n}`, reading(random));
     waits.push(answer.then(() => performance.now() - sentAt));
   }
@@ -114,11 +127,11 @@ async function prepared(site: Site, program: string, providerKeys?: string) {
   await Promise.all(devices.map((each, n) => each.publish(`site/device-${n}`, reading(random))));
 
   return async () => {
-    const leadIn = await live(devices, site.rate, LEAD_IN_SECONDS);
+    const leadIn = await live(devices, site, LEAD_IN_SECONDS);
     const [messages, flushesBefore] = [Math.ceil(site.rate * SECONDS), trace.count];
     let waits: number[] = [];
     const cost = await costOf(broker.pid, messages, async () => {
-      waits = await live(devices, site.rate, SECONDS);
+      waits = await live(devices, site, SECONDS);
     });
     const flushes = (trace.count - flushesBefore) / messages;
     const sent = WARM_UP_MESSAGES + devices.length + leadIn.length + messages;
