@@ -1,8 +1,7 @@
-import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Copying } from "../broker/publishing/copies.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
-import type { AppendStore, Provider } from "../storage/contract.ts";
+import { type AppendStore, flushedEnd, type Provider } from "../storage/contract.ts";
 import { BRIDGE_NOTES } from "../storage/notes/rows.ts";
 import { RETRY_BUDGET } from "../storage/notes/bridge_kinds.ts";
 import { isSystem } from "../topics/filter.ts";
@@ -146,7 +145,7 @@ export abstract class BridgeBase {
   /** Messages that reach storage after this call are forwarded at the broker's next start. */
   async stop(): Promise<void> {
     const { clock, timers } = this.deps.context;
-    if (this.deps.connected) await endsWithin(this.#sendUnflushed(), GOODBYE_MS, timers);
+    if (this.#awaitsFlush) await this.#sendUnflushed();
     const deadline = clock.monotonic() + GOODBYE_MS;
     this.deps.stopped = true;
     this.#uncount?.();
@@ -157,12 +156,24 @@ export abstract class BridgeBase {
     await this.outbox.parking.budget.save();
   }
 
-  /** Lets the records leave that wait only for a flush. */
+  get #hasMoreToSend(): boolean {
+    const { deps, rules } = this;
+    return deps.connected && rules.some(({ sources }) => sources.some(({ lag }) => lag > 0));
+  }
+
+  get #awaitsFlush(): boolean {
+    const stores = [...this.buffers, ...this.broker.channels.map(({ store }) => store)];
+    return this.#hasMoreToSend && stores.some((store) => flushedEnd(store) < store.next());
+  }
+
+  /** Gives the records that wait for a flush a short time to leave. */
   async #sendUnflushed(): Promise<void> {
-    if (this.rules.every(({ sources }) => sources.every(({ lag }) => lag === 0))) return;
+    const { clock, timers } = this.deps.context;
+    const deadline = clock.monotonic() + GOODBYE_MS;
     // A provider logs its failed flush, and the records then wait for the next start.
-    await Promise.allSettled(this.broker.providers.values().map(({ flushes }) => flushes?.all()));
-    await nextTurn();
+    const flushed = this.broker.providers.values().map(({ flushes }) => flushes?.all());
+    await endsWithin(Promise.allSettled(flushed), GOODBYE_MS, timers);
+    while (this.#hasMoreToSend && clock.monotonic() < deadline) await this.moment();
   }
 
   protected moment(): Promise<void> {

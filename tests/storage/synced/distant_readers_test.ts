@@ -1,5 +1,6 @@
 /** Readers that keep their position elsewhere get only flushed records. */
 import assert from "node:assert/strict";
+import { TAIL_RECORDS } from "../../../src/broker/tail.ts";
 import { BadLink, ScriptedPeer } from "../../bridge/peers.ts";
 import { Receiver } from "../../bridge/receiver.ts";
 import { offsets, Records } from "../../http/records/reading.ts";
@@ -7,7 +8,7 @@ import { InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { type CardSite, subscribes } from "./site.ts";
-import { commit, flush, mark, startSite } from "./unflushed.ts";
+import { commit, flush, mark, nextOffset, startSite } from "./unflushed.ts";
 
 function recordsOf(site: CardSite): Records {
   return new Records({ port: site.httpPort }, "events");
@@ -125,10 +126,13 @@ Deno.test("a webhook posts a QoS 0 record when its flush comes", async () => {
 Deno.test("a clean stop sends the records that a bridge holds back for their flush", async () => {
   using peer = new ScriptedPeer();
   await using site = await bridgedSite(peer);
-  await commit(site, "events/a", "21");
-  await commit(site, "state/a", "on");
+  const client = await commit(site, "state/a", "on");
+  // Some of these must be read from storage again.
+  const count = TAIL_RECORDS + 1;
+  for (let n = 1; n <= count; n++) await client.publish({ topic: "events/a", payload: `${n}` });
+  await until("their commits", () => nextOffset(site, "events") === count + 2);
   await site.server.stop();
-  await peer.upTo(["events/a=21", "state/a=on"]);
+  await peer.upTo([`events/a=${count}`, "state/a=on"]);
 });
 
 Deno.test("after a power cut, a bridge's far side and an HTTP poller miss no acknowledged record", async () => {
