@@ -8,12 +8,14 @@ import type { Offset } from "../../record.ts";
 export class StoreEnds implements FlushedEnd {
   #flushed: Offset;
   #committed: Offset;
+  /** The end that the last awaited flush covers. */
+  #awaited: Offset;
   #settled: Offset;
   readonly #flushListeners = new Set<() => void>();
   #advanced: PromiseWithResolvers<void> | undefined;
 
-  constructor(next: Offset, private readonly flushes: Pick<Flushes, "afterNext">) {
-    this.#flushed = this.#committed = this.#settled = next;
+  constructor(next: Offset, private readonly flushes: Pick<Flushes, "afterNext" | "failing">) {
+    this.#flushed = this.#committed = this.#awaited = this.#settled = next;
   }
 
   get end(): Offset {
@@ -37,12 +39,19 @@ export class StoreEnds implements FlushedEnd {
   committed(next: Offset): void {
     if (next <= this.#committed) return;
     this.#committed = next;
+    // A disk can fail for days, and each wait takes memory.
+    if (!this.flushes.failing || this.#awaited === this.#flushed) this.#awaitFlush();
+  }
+
+  #awaitFlush(): void {
+    const next = this.#awaited = this.#committed;
     this.flushes.afterNext(() => {
       this.#flushed = Math.max(this.#flushed, next);
       // The publishes of this flush settle first, so that readers find their records in memory.
       for (const listener of this.#flushListeners) queueMicrotask(listener);
       this.#flushListeners.clear();
       this.#wakeReads();
+      if (this.#awaited < this.#committed) this.#awaitFlush();
     });
   }
 
