@@ -68,7 +68,6 @@ Deno.test("the guide's commands make a site, and bring it back", async (t) => {
   });
 
   await t.step("a user with permissions, over TLS", async () => {
-    merge(blocks("storage.md", "Storage")[0]);
     await typeConsole("security.md");
     const [acl, keys] = blocks("security.md", "Permissions");
     machine.write(

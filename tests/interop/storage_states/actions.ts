@@ -273,10 +273,9 @@ export const ACTIONS: Record<string, Action[]> = {
     }),
   ),
   "Publish at QoS 1 to a bridge": [bridged(1)],
-  "Publish at QoS 0 to a table": [atQos0("meter"), atQos0("up")],
-  "Publish at QoS 0 to a channel": [atQos0("events"), atQos0("state"), atQos0("status")],
-  "Publish at QoS 1 to durable sessions": [toSessions(true)],
-  "Publish at QoS 1 to connected ones": [toSessions(false)],
+  "Publish at QoS 0 to a table": [atQos0("meter"), atQos0("up"), atQos0("status")],
+  "Publish at QoS 0 to a channel": [atQos0("events"), atQos0("state")],
+  "Publish at QoS 1 to durable sessions": [toSessions(true), toSessions(false)],
   "Publish at QoS 1 what is stored": [
     ...["events", "state", "jobs", "meter", "status", "up"].map((prefix) => stores(prefix, 1)),
     stores("events", 1, "3.1.1"),

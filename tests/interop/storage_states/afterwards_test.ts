@@ -97,11 +97,10 @@ Deno.test("S430 a message that passed a read-only keep does not follow a newer, 
   await using site = await FullSite.start({ command: card.command, options: {}, bridges });
   await centre.got("publish", 1);
   const { client } = await site.mqtt("5");
-  const { client: watcher } = await site.mqtt("5", { clientId: "watcher" });
-  await subscribed(watcher, "level", 0);
   const recover = card.turn("read-only");
   for (let n = 0; n < 60; n++) await published(client, "level", "old", { qos: 0 });
-  for (let n = 0; n < 60; n++) await watcher.expect("publish");
+  // Its answer follows the outcome of those writes.
+  await published(client, "marker", "");
   recover();
   await published(client, "level", "new");
   for (const payload of ["1", "2", "last"]) await published(client, "end", payload);

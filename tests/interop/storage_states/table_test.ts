@@ -17,7 +17,12 @@ const [HEADINGS, , ...ROWS] = /^\| Action \|.*?\n\n/ms.exec(MANUAL)![0].trim().s
   .map((line) => line.replaceAll("*", "").split("|").slice(1, -1).map((cell) => cell.trim()));
 
 /** What a client may see for the words of a cell that differ from its outcome. */
-const SEEN = { "if it fits": ["works", "refused"], "only delivered": ["works"] };
+const SEEN = {
+  "if it fits": ["works", "refused"],
+  "only delivered": ["works"],
+  "delivered first": ["works"],
+  "may wait": ["works", "waits"],
+};
 
 let serial = 0;
 
@@ -69,7 +74,7 @@ async function runColumn(
   await Promise.all([relay, site.peer].map((peer) => peer.got("subscribe", 1)));
   const scene = { site, relay, isFull: begin === fill, unanswered: [] };
   const cells = await prepared(scene, column);
-  const waiting = cells.filter(({ expected }) => expected === "waits");
+  const waiting = cells.filter(({ expected }) => /^(waits|may wait)$/.test(expected));
   let waits;
   const end = await begin(site);
   scene.isFailing = true;
@@ -102,8 +107,8 @@ async function fill(site: FullSite) {
 
 Deno.test("I18 S430 the table of storage states: slow", async () => {
   using card = new WornCard();
-  const storage = { command: card.command, options: { acknowledge: "synced" } };
-  await runColumn("Slow, with `synced`", storage, () => card.turn("stalled"));
+  const storage = { command: card.command, options: {} };
+  await runColumn("Slow", storage, () => card.turn("stalled"));
 });
 
 Deno.test("I18 S430 the table of storage states: at max_bytes", () =>

@@ -15,7 +15,11 @@ export class StoreEnds implements FlushedEnd {
   #advanced: PromiseWithResolvers<void> | undefined;
 
   constructor(next: Offset, private readonly flushes: Pick<Flushes, "afterNext" | "failing">) {
-    this.#flushed = this.#committed = this.#awaited = this.#settled = next;
+    this.#flushed =
+      this.#committed =
+      this.#awaited =
+      this.#settled =
+        next;
   }
 
   get end(): Offset {
