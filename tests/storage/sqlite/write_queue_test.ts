@@ -311,9 +311,9 @@ Deno.test("what gave way is first in line at the next session turn, before what 
 
 Deno.test("S134 four answering groups for each of the others, four departed for each connected", async () => {
   const rig = new WriteQueueRig();
-  const classes = [["a", "answering"], ["d", "departed"], ["c", "connected"]] as const;
-  for (const [deadLetter, priority] of classes) {
-    for (let i = 0; i < 30 * 8; i++) rig.write(priority, deadLetter);
+  const classes = [["a", "answering", 24], ["d", "departed", 6], ["c", "connected", 1]] as const;
+  for (const [clientId, priority, groups] of classes) {
+    for (let i = 0; i < groups * 8; i++) rig.write(priority, clientId);
   }
   await turn();
   let order = "";
@@ -322,8 +322,21 @@ Deno.test("S134 four answering groups for each of the others, four departed for 
     await rig.commit();
   }
   // Once nobody waits for an answer the departed and the connected share all turns.
-  assert.ok(order.startsWith("aaaadaaaadaaaadaaaadaaaacaaaadaaaad"), order);
-  assert.equal(order.length, 90);
+  assert.equal(order, "aaaadaaaadaaaadaaaadaaaacaaaadd");
+});
+
+Deno.test("in a storm, sessions take turns as large as those of publishes, and do not give way", async () => {
+  const rig = new WriteQueueRig();
+  for (let i = 0; i < 2 * 256 + 9; i++) rig.write("answering", `${i}`);
+  await turn();
+  rig.publish("p");
+  const turns = [];
+  while (rig.running) {
+    const request = rig.requests.at(-1)!;
+    turns.push(request.ask === "write" ? [request.writes.length, request.yields] : request.ask);
+    await rig.commit();
+  }
+  assert.deepEqual(turns, [[256, false], "publish", [256, false], [8, true], [1, true]]);
 });
 
 Deno.test("S133 a mark moves the client's queued writes ahead, and those that join; restorePriority ends it", async () => {

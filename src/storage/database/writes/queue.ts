@@ -51,6 +51,11 @@ const ROLLUP_ROWS_PER_GROUP = 250;
  * way, a busy broker would store one for each batch of publishes, and a returning fleet would time out.
  */
 const SESSION_WRITES_WITH_INTERVAL = 64;
+/**
+ * When this many writes of sessions wait, they take a turn as large as that of publishes. Each turn
+ * waits for the event loop, which is slow in a storm, so small turns would let CONNECTs time out.
+ */
+const SESSION_WRITES_IN_A_STORM = ENTRIES_PER_GROUP;
 
 /**
  * Says how to schedule a write that is not a publish:
@@ -638,9 +643,10 @@ export class WriteQueue {
   }
 
   #runSessionTurn(): void {
-    const yields = this.#interval === undefined;
-    const most = yields ? this.options.groupSizes?.writes : SESSION_WRITES_WITH_INTERVAL;
-    const { group, priority } = this.sessions.next(most)!;
+    const isStorm = this.sessions.waiting >= SESSION_WRITES_IN_A_STORM;
+    const yields = this.#interval === undefined && !isStorm;
+    const usual = yields ? this.options.groupSizes?.writes : SESSION_WRITES_WITH_INTERVAL;
+    const { group, priority } = this.sessions.next(isStorm ? SESSION_WRITES_IN_A_STORM : usual)!;
     this.#askWrites(group, yields, (left) => this.sessions.putBack(left, priority));
   }
 
