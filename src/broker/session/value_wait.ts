@@ -7,10 +7,10 @@ const CHECK_MS = 100;
 type Obstacle = "window" | "socket" | "broker";
 
 /** How long a wait lasts at each obstacle, counted from the last value or acknowledgement. */
-type Patience = Readonly<Record<Obstacle, number>>;
+type WaitLimits = Readonly<Record<Obstacle, number>>;
 
 /** Waits for the values that the client takes at once. */
-export const WITHOUT_DELAY: Patience = { window: 0, socket: CHECK_MS, broker: 1_000 };
+export const WITHOUT_DELAY: WaitLimits = { window: 0, socket: CHECK_MS, broker: 1_000 };
 
 /**
  * Waits for all values that the window has room for. A client may acknowledge nothing until it has
@@ -18,7 +18,7 @@ export const WITHOUT_DELAY: Patience = { window: 0, socket: CHECK_MS, broker: 1_
  * answer back too, and has the write timeout. The broker gets the time that a login back end has by
  * default, for its turn and its answer.
  */
-export function untilStalled(windowMs: number | undefined): Patience {
+export function untilStalled(windowMs: number | undefined): WaitLimits {
   return { window: windowMs ?? 0, socket: Infinity, broker: 10_000 };
 }
 
@@ -39,7 +39,7 @@ export class ValueWait {
   constructor(
     private readonly session: Session,
     private readonly filters: readonly string[] | undefined,
-    private patience: Patience,
+    private patience: WaitLimits,
     private readonly timers: Timers,
   ) {
     this.#link = session.link;
