@@ -4,11 +4,9 @@
  * session or a restore.
  */
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { type AppendStore, flushedEnd } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { Routes } from "../routes.ts";
 import type { BorrowedDelivery } from "../session/link.ts";
-import type { Session } from "../session/session.ts";
 
 const PLACE_HEADER = "saguin-place";
 const LATEST = "latest";
@@ -34,11 +32,6 @@ export function placeLabel(
   if (channel?.kind === "latest") return [PLACE_HEADER, LATEST];
   if (channel?.kind !== "append") return undefined;
   return [PLACE_HEADER, `${offset};${toMilliseconds(message.timestamp)};${channel.name}`];
-}
-
-/** A bridge must not learn an offset that a power cut could give to another record. */
-export function mustAwaitFlush({ lifetime }: Session, store: AppendStore, offset: Offset): boolean {
-  return lifetime.saguin && offset >= flushedEnd(store);
 }
 
 /** Returns undefined if the property is absent or invalid. */

@@ -24,7 +24,7 @@ import {
   withDone,
 } from "../append/acknowledged.ts";
 import type { AppendChannel } from "../append/channel.ts";
-import { mustAwaitFlush } from "../../peers/places.ts";
+import { mustAwaitFlush } from "../append/bridge_reader.ts";
 import { AppendCursor, owedAfterSeek } from "../append/cursor.ts";
 import { GroupExpiry } from "./expiry.ts";
 import { GroupHandovers, type RestoredHandover } from "./handovers.ts";
