@@ -127,7 +127,7 @@ export class RowWriter implements Flushable {
 
   /** Schedules a write, which also stores the session's position in the broadcast log. */
   touch(): void {
-    if (!this.session.keepsRows) return;
+    if (this.#closed || !this.session.keepsRows) return;
     this.changes.any = true;
     this.queue.context.drain.add(this);
   }
