@@ -170,12 +170,15 @@ export class OrdinaryDelivery {
     for (const group of groups) group.offer(message, false);
   }
 
-  /** Those who may still get an older message of the topic from the log get this one after it. */
+  /**
+   * Those who may still get an older message of the topic from the log get this one after it. That
+   * includes absent sessions, because one that returns by then would end on the older message.
+   */
   #sendBehindLog(message: Message, live: readonly Session[], groups: readonly ShareGroup[]): void {
     const { broadcast, broadcast: { order } } = this.destinations;
     const { now = [], later = [] } = Object.groupBy(
       live,
-      (session) => session.link && logReaders.of(session)?.coming ? "later" : "now",
+      (session) => logReaders.of(session)?.coming ? "later" : "now",
     );
     this.#offer(message, now, NOBODY);
     if (later.length === 0 && groups.length === 0) return;
@@ -186,6 +189,7 @@ export class OrdinaryDelivery {
       broadcast.deliverBehindLog(message, later, this.bytes);
       this.#offer(message, NOBODY, groups);
     });
+    if (groups.length === 0 && !later.some(({ link }) => link)) return;
     if (message.qos === 0) order.hurry();
     else order.endSharing();
   }
