@@ -16,7 +16,8 @@ import type { Session } from "./session/session.ts";
 import { beginsAtEnd, type FilterRequest, type SubscribeRequest } from "./subscribing/subscribe.ts";
 
 interface Parts
-  extends Pick<LifecycleDependencies, "access" | "routes" | "subscriptions" | "wills"> {
+  extends
+    Pick<LifecycleDependencies, "access" | "broadcast" | "routes" | "subscriptions" | "wills"> {
   readonly sessions: Sessions;
   readonly withdrawals: Withdrawals;
   readonly groups: ConsumerGroups;
@@ -100,11 +101,14 @@ export class ClientRequests {
     requests: readonly SubscribeRequest[],
     between: () => Promise<boolean>,
   ): Promise<void> {
-    const { subscriptions, direct } = this.parts;
+    const { subscriptions, direct, broadcast } = this.parts;
     // A restart would owe the new subscription an older message that entered the log after it.
     // A repeated one must not wait for that write, which may stand behind a slow disk.
-    const storeOlder = () =>
-      session.durable && beginsAtEnd(session, requests) ? direct.waiting.flush() : undefined;
+    const storeOlder = () => {
+      if (!session.durable || !beginsAtEnd(session, requests)) return undefined;
+      broadcast.order.endSharing();
+      return direct.waiting.flush();
+    };
     const subscribe = () => subscriptions.subscribe(session, requests, between, storeOlder);
     return this.#changing(session, () => storeOlder()?.then(subscribe) ?? subscribe());
   }
