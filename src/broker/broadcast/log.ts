@@ -55,6 +55,12 @@ export interface Recipient {
   readonly fromMemory?: MemoryRecipient | undefined;
 }
 
+/** The read position of a session or a shared subscription. */
+interface Position {
+  /** Schedules its write. */
+  touch(): void;
+}
+
 export interface MemoryRecipient {
   offer(message: Message, ofChannel: boolean): void;
 }
@@ -73,6 +79,8 @@ export class BroadcastLog implements Flushable {
   beforeWrite: (() => void) | undefined;
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
+  /** The positions that `end` holds back, each with the last offset that it should pass. */
+  readonly #heldBack = new Map<Position, Offset>();
   #released: Offset[] = [];
   /** The bytes of all dropped messages so far, and of those that are deleted. */
   readonly #dropped = { bytes: 0, deleted: 0 };
@@ -191,7 +199,26 @@ export class BroadcastLog implements Flushable {
     // No recipient looks for a shared payload in the cache.
     if (isShared) this.tail.push(offset, { ...message, payload: new Uint8Array() });
     else this.tail.push(offset, message, bytes);
+    const { end } = this;
     this.#reported.report(offset);
+    if (this.#heldBack.size > 0 && this.end > end) this.#touchHeldBack();
+  }
+
+  /**
+   * Call it for a finished message. While an older one waits for its flush, no position can pass it. So
+   * this one is written again afterwards, or a restart would repeat the message.
+   */
+  touchOncePast(offset: Offset, position: Position): void {
+    if (offset < this.end) return;
+    this.#heldBack.set(position, Math.max(offset, this.#heldBack.get(position) ?? 0));
+  }
+
+  #touchHeldBack(): void {
+    for (const [position, offset] of this.#heldBack) {
+      if (offset >= this.end) continue;
+      this.#heldBack.delete(position);
+      position.touch();
+    }
   }
 
   /**

@@ -75,6 +75,11 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
 
   settle(offset: Offset): void {
     this.broadcastLog.settle(offset);
+    this.broadcastLog.touchOncePast(offset, this);
+  }
+
+  touch(): void {
+    if (!this.#closed) this.#rows.touch();
   }
 
   get context(): Context {
@@ -222,6 +227,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   /** Gives up a message that needs no acknowledgement, and lets the read position pass it. */
   #release({ offset, bytes }: Owed): void {
     this.broadcastLog.settle(offset, bytes);
+    this.broadcastLog.touchOncePast(offset, this);
     this.#rows.touch();
   }
 

@@ -155,6 +155,7 @@ export class BacklogPosition implements Flushable, GroupPosition {
   finished(offset: Offset): void {
     if (this.#assigned.delete(offset) || this.#rows.has(offset)) this.touch();
     this.#unlist(offset);
+    this.broadcastLog.touchOncePast(offset, this);
   }
 
   #unlist(offset: Offset): void {
@@ -235,7 +236,8 @@ export class BacklogPosition implements Flushable, GroupPosition {
    *   result. They count as listed.
    */
   cursorWith(window: LogRows | undefined): Offset {
-    let cursor = this.queue.owed.firstOffset ?? this.broadcastLog.end;
+    // A queued message may be newer than one that is queued only after its flush.
+    let cursor = Math.min(this.queue.owed.firstOffset ?? Infinity, this.broadcastLog.end);
     for (const [offset, holder] of this.#assigned) {
       if (holder !== window && !this.#rows.has(offset) && offset < cursor) cursor = offset;
     }
