@@ -73,7 +73,7 @@ export interface PublishCallback {
   readonly reached?: WeakSet<object>;
   /** True if the sender of a publish at QoS 0 is told nothing of its result, as in MQTT. */
   readonly silentAtQos0?: boolean;
-  /** True if the publisher asks for no durability, although it may be told the result. */
+  /** Says whether the publisher asks for no durability, if the QoS does not tell. */
   readonly unpromised?: boolean;
   /** True if no subscriber may get the message before it is stored. */
   readonly storesFirst?: true;
@@ -129,7 +129,8 @@ export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 
 
 /** Returns true if nobody is promised that the message is on disk. */
 export function isUnpromised({ qos }: BorrowedMessage, callback: PublishCallback): boolean {
-  return callback.unpromised === true || qos === 0 && callback.silentAtQos0 === true;
+  // The broker forgets a Will, or a change that it has announced, once that is published.
+  return callback.unpromised ?? (qos === 0 && !callback.promised && !callback.storesFirst);
 }
 
 /** Returns the provider if it is overloaded now. */

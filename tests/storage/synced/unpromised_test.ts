@@ -47,6 +47,18 @@ Deno.test("X41 a QoS 0 record waits only for a promised one of its own channel",
   assert.equal(site.card.flushes, flushes + 2);
 });
 
+Deno.test("X41 a publish over HTTP causes no flush at QoS 0", async () => {
+  await using site = await CardSite.start();
+  await site.flush();
+  const { flushes } = site.card;
+  for (const qos of [0, 1]) {
+    const url = `http://127.0.0.1:${site.httpPort}/v1/topics/log/power?qos=${qos}`;
+    const answer = await fetch(url, { method: "POST", body: "1" });
+    await answer.body?.cancel();
+    assert.deepEqual([answer.status, site.card.flushes - flushes], [200, qos]);
+  }
+});
+
 Deno.test("X41 a transient AMQP message causes a flush only if its confirm promises it", async () => {
   await using site = await CardSite.start();
   const screen = await site.client("screen", "log/#", 0, CLEAN);
