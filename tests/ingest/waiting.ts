@@ -69,10 +69,10 @@ export async function assertWaits(site: Site, t: Deno.TestContext): Promise<void
   await t.step("a retained message and a route without the key do not wait", async () => {
     await leaveOneWaiting();
     await send("plant/a", { retain: true });
-    assert.deepEqual(await stored(), expected);
+    await comes();
     await leaveOneWaiting();
     await sendReading(client, 0, "prompt/a");
-    assert.deepEqual(await stored(), expected);
+    await comes();
   });
   await t.step("a publish over HTTP does not wait", async () => {
     expected.push(++next);

@@ -88,7 +88,7 @@ export function fallBackOnMemory(session: Session): void {
  * still arrive last. Two rules ensure this:
  * - A message in storage is sent only after all older messages in memory.
  * - A message in memory with the RETAIN flag is sent only after all older messages in storage. So is
- *   one that was published while an older one of its topic was being stored.
+ *   one that was published while an older one of its topic or publisher was being stored.
  */
 class LiveQueue implements DeliverySource, MessageSource, Borrower {
   readonly #waiting = new ExpiringFifo<QueuedDelivery>();

@@ -16,6 +16,7 @@ import {
 import type { Audience } from "../broadcast/broadcast.ts";
 import { type Destination, SENT_AT_ONCE } from "../destination.ts";
 import { OrdinaryDelivery } from "./ordinary/delivery.ts";
+import type { DeliveryMoment } from "./ordinary/going_ahead.ts";
 import {
   type Accepted,
   type Backpressure,
@@ -86,7 +87,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   readonly unpromised: boolean;
   readonly patient: boolean;
   readonly #delivery: OrdinaryDelivery;
-  readonly #goesAhead: boolean;
+  readonly #moment: DeliveryMoment;
   #isCommitted = false;
 
   constructor(
@@ -102,9 +103,10 @@ export class LogRowPublication implements PublishEntry, Backpressure {
     this.rows = [{ kind: "append", store: destinations.broadcastLog.store, message, offset: 0 }];
     const bytes = this.bytes = recordSize(message);
     this.#delivery = new OrdinaryDelivery(destinations, accepted, audience, callback, bytes, true);
-    this.#goesAhead = publisher.goingAhead.allows(message, callback, () => [home]);
+    this.#moment = publisher.goingAhead.moment(message, callback, () => [home]);
     this.unpromised = isUnpromised(message, callback);
-    this.patient = this.#goesAhead && callback.patience?.mayWait(message, undefined) === true;
+    this.patient = this.#moment === "submitted" &&
+      callback.patience?.mayWait(message, undefined) === true;
   }
 
   get reach(): number {
@@ -118,14 +120,14 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   submit(): this {
     const expected = this.publisher.destinations.broadcastLog.beginWrite();
     this.overloaded = submitTo(this.home, this, this.callback);
-    if (this.#goesAhead) this.#delivery.goAhead(expected);
+    if (this.#moment === "submitted") this.#delivery.goAhead(expected);
     return this;
   }
 
   committed(): void {
     this.#isCommitted = true;
     this.publisher.destinations.broadcastLog.endWrite();
-    if (this.#goesAhead) this.#delivery.written(this.rows[0].offset);
+    if (this.#moment !== "settled") this.#delivery.written(this.rows[0].offset);
   }
 
   settled(failure: StorageFailure | undefined): void {

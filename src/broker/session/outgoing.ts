@@ -18,7 +18,7 @@ export class Outgoing<M extends BorrowedMessage = Message> {
   asState = false;
   /** The right to read it was checked when it was queued, and no right has changed since. */
   permitted = false;
-  /** It must not overtake the session's stored messages, because one of those is of its topic. */
+  /** It must not overtake the session's stored messages, because it has waited for one of those. */
   followsLog = false;
   /** It may have been sent before a crash. */
   dup = false;

@@ -125,6 +125,38 @@ Deno.test("X42 a QoS 2 message waits for its flush, and holds up no other topic'
   await lamp.expectPublish("hall/sale", "newer");
 });
 
+Deno.test("X42 a QoS 0 message does not pass its publisher's QoS 2 message at a durable session", async () => {
+  await using site = await CardSite.start();
+  const lamp = await site.client("lamp", "hall/#");
+  const button = await site.client("button", undefined, 0, {});
+  await button.publish({ topic: "hall/lamp", payload: "on", qos: 2 });
+  await button.expectPubrec(1);
+  await stall(site);
+  await button.pubrel(1);
+  await button.publish({ topic: "hall/lamp", payload: "off" });
+  await expectNothing(button);
+  site.card.resume();
+  for (const payload of ["on", "off"]) await lamp.expectPublish("hall/lamp", payload);
+});
+
+for (const retain of [false, true]) {
+  Deno.test(`X42 a Will ${retain ? "that is retained " : ""}waits for its commit, and not for its flush`, async () => {
+    await using site = await siteWithAbsentSession();
+    const screen = await site.client("screen", "hall/#", 0, {});
+    const will = { topic: "hall/door", payload: "offline", qos: 1, retain };
+    const door = await site.client("door", undefined, 0, { will });
+    await stall(site);
+    {
+      using _hold = holdCommits(site);
+      door.close();
+      const provider = site.broker.providers.get("store");
+      await until("the Will's write", () => provider.statistics().waitingEntries > 0);
+      await expectNothing(screen);
+    }
+    await screen.expectPublish("hall/door", "offline");
+  });
+}
+
 Deno.test("X42 a session that returns before a commit gets that topic's messages in order", async () => {
   await using site = await CardSite.start();
   await (await site.client("lamp", "hall/#")).disconnect();

@@ -14,6 +14,7 @@ import { SENT_AT_ONCE } from "../../destination.ts";
 import type { Release } from "../copies.ts";
 import type { ChannelRow, LogRow } from "../one_row.ts";
 import { OrdinaryDelivery } from "../ordinary/delivery.ts";
+import type { DeliveryMoment } from "../ordinary/going_ahead.ts";
 import { type Accepted, homesOf, type Pipeline, type PublishCallback } from "../pipeline.ts";
 import { GeneralPublication } from "./general_publication.ts";
 
@@ -23,7 +24,7 @@ export class BroadcastPublication extends GeneralPublication {
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
   readonly #delivery: OrdinaryDelivery;
-  readonly #goesAhead: boolean;
+  readonly #moment: DeliveryMoment;
 
   /** @param releases true if the publish completes a QoS 2 exchange */
   constructor(
@@ -51,9 +52,14 @@ export class BroadcastPublication extends GeneralPublication {
     this.logRow = this.recipients.length === 0
       ? undefined
       : { kind: "append", store: broadcastLog.store, message, offset: 0 };
-    this.#goesAhead = this.unmatched && !message.retain ||
-      publisher.goingAhead.allows(message, callback, () => this.#homes());
+    this.#moment = this.unmatched && !message.retain
+      ? "submitted"
+      : publisher.goingAhead.moment(message, callback, () => this.#homes());
     this.patient = this.#goesAhead && !releases && this.mayWait();
+  }
+
+  get #goesAhead(): boolean {
+    return this.#moment === "submitted";
   }
 
   protected get recipients(): readonly Recipient[] {
@@ -79,7 +85,8 @@ export class BroadcastPublication extends GeneralPublication {
     return this;
   }
 
-  protected override committed(rows: readonly PublishRow[]): void {
+  protected override committed(rows: readonly PublishRow[], isLast: boolean): void {
+    if (this.#moment === "committed" && isLast) this.#deliver();
     if (!this.#goesAhead) return;
     const { logRow, required } = this;
     if (logRow !== undefined && rows.includes(logRow)) this.#delivery.written(logRow.offset);
@@ -92,6 +99,10 @@ export class BroadcastPublication extends GeneralPublication {
 
   protected answered(): void {
     if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
+    this.#deliver();
+  }
+
+  #deliver(): void {
     this.#delivery.written(this.logRow?.offset ?? 0, this.fromMemory);
     this.#delivery.retained(this.required?.offset ?? 0);
   }

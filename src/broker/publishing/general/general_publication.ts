@@ -95,8 +95,11 @@ export abstract class GeneralPublication implements Backpressure {
     return this.callback.patience?.mayWait(this.message, this.accepted.channel) === true;
   }
 
-  /** Called for rows that are stored, and now wait for their flush. */
-  protected committed(_rows: readonly PublishRow[]): void {}
+  /**
+   * Called for rows that are stored, and now wait for their flush.
+   * @param _isLast true if all other writes of the publish have succeeded
+   */
+  protected committed(_rows: readonly PublishRow[], _isLast: boolean): void {}
   protected logHasNoRoom(): void {}
   protected requiredStored(): void {}
   /** Delivers the message after the acknowledgement. */
@@ -211,8 +214,12 @@ export abstract class GeneralPublication implements Backpressure {
 
   #alone(part: ProviderRows, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
-    const committed = this.message.retain ? () => this.committed(rows) : undefined;
+    const committed = () => this.#committed(rows);
     this.#enter(home, rows, bytes, (failure) => this.#settled(part, write, failure), committed);
+  }
+
+  #committed(rows: readonly PublishRow[]): void {
+    this.committed(rows, this.#pending === 1 && this.#failure === undefined);
   }
 
   #settled(
@@ -253,7 +260,7 @@ export abstract class GeneralPublication implements Backpressure {
     }, () => {
       isCommitted = true;
       broadcastLog.endWrite();
-      this.committed(rows);
+      this.#committed(rows);
     });
   }
 

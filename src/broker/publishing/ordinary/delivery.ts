@@ -30,6 +30,8 @@ export class OrdinaryDelivery {
   readonly #turn: OrderPlace<OrderKey> | undefined;
   #message: Message | undefined;
   #state: "accepted" | "in line" | "sent" = "accepted";
+  /** True if it has waited for an earlier message, which may now be in a session's stored queue. */
+  #hasWaited = false;
   #outcome: "written" | "refused" | undefined;
   /** The offset in the log, or 0. It is only expected while there is no outcome. */
   #offset: Offset = 0;
@@ -115,6 +117,7 @@ export class OrdinaryDelivery {
     this.#state = "in line";
     if (this.#turn === undefined) this.run();
     else this.destinations.broadcast.order.whenDue(this.#turn, this);
+    this.#hasWaited = this.isUnsent;
   }
 
   /** The first step. */
@@ -166,7 +169,9 @@ export class OrdinaryDelivery {
   }
 
   #offer(message: Message, live: readonly Session[], groups: readonly ShareGroup[]): void {
-    this.destinations.broadcast.deliver(message, live, this.bytes);
+    const { broadcast } = this.destinations;
+    if (this.#hasWaited) broadcast.deliverBehindLog(message, live, this.bytes);
+    else broadcast.deliver(message, live, this.bytes);
     for (const group of groups) group.offer(message, false);
   }
 

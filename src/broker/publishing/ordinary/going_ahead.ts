@@ -11,6 +11,9 @@ import type { PublishCallback } from "../pipeline.ts";
 const REMEMBERED_MS = 60_000;
 const MOST_TOPICS = 10_000;
 
+/** How far a message's writes must have come before it is delivered. */
+export type DeliveryMoment = "submitted" | "committed" | "settled";
+
 export class GoingAhead {
   /** The last publish that storage has refused on each topic. */
   readonly #refused = new Map<string, { readonly clientId: string; readonly at: number }>();
@@ -20,20 +23,23 @@ export class GoingAhead {
   constructor(private readonly clock: Clock) {}
 
   /** @param homes returns the providers to which the message is written */
-  allows(
+  moment(
     { qos, topic }: BorrowedMessage,
     callback: PublishCallback,
     homes: () => readonly Provider[],
-  ): boolean {
-    if (qos === 2 || callback.retrying || callback.storesFirst) return false;
-    if (qos === 0 && callback.silentAtQos0 && !callback.waitsForRoom) return true;
+  ): DeliveryMoment {
+    if (qos === 2 || callback.retrying || callback.storesFirst) return "settled";
+    if (qos === 0 && callback.silentAtQos0 && !callback.waitsForRoom) return "submitted";
     // A joint write is refused as a whole, and a mark promises that no crash repeats the message.
-    if (qos === 1 && (callback.joint !== undefined || callback.markIn !== undefined)) return false;
-    if (this.#refused.size > 0 && this.#wasRefused(topic)) return false;
-    return homes().every(isSound);
+    const isBridged = callback.joint !== undefined || callback.markIn !== undefined;
+    if (qos === 1 && isBridged || this.#wasRefused(topic)) return "settled";
+    if (!homes().every(isSound)) return "settled";
+    // A Will that finds no room is withdrawn if its device returns, whose news may be refused too.
+    return callback.promised ? "committed" : "submitted";
   }
 
   #wasRefused(topic: string): boolean {
+    if (this.#refused.size === 0) return false;
     return this.#refused.has(topic) || this.clock.monotonic() < this.#overflowUntil;
   }
 
