@@ -200,7 +200,7 @@ export class BroadcastLog implements Flushable {
     if (isShared) this.tail.push(offset, { ...message, payload: new Uint8Array() });
     else this.tail.push(offset, message, bytes);
     const { end } = this;
-    this.#reported.report(offset);
+    this.#reported.report(offset, this.store.flushed?.end);
     if (this.#heldBack.size > 0 && this.end > end) this.#touchHeldBack();
   }
 

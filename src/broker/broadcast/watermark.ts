@@ -26,7 +26,8 @@ export class Watermark {
     return offset < this.#next || this.#early.has(offset);
   }
 
-  report(offset: Offset): void {
+  /** @param flushedEnd an offset from here on waits for a flush, and is never given up */
+  report(offset: Offset, flushedEnd = Infinity): void {
     if (offset === this.#next && this.#early.size === 0) {
       this.#next++;
       return;
@@ -35,7 +36,12 @@ export class Watermark {
     this.#early.add(offset);
     // Skip an offset that is never reported, so that it cannot block the watermark or grow the set
     // forever.
-    if (this.#early.size > EARLY_REPORTS) this.#next = Math.min(...this.#early);
+    if (this.#early.size > EARLY_REPORTS && this.#next < flushedEnd) {
+      this.#next = this.#early.values().reduce(
+        (lowest, each) => Math.min(lowest, each),
+        flushedEnd,
+      );
+    }
     while (this.#early.delete(this.#next)) this.#next++;
   }
 }
