@@ -87,6 +87,7 @@ Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purge
     return { offsets: records.map(({ offset }) => offset), next };
   };
   await plant.failJobs(3);
+  await until("their flush", async () => (await read("from=0")).offsets.length === 3);
   const { next } = await read("from=0&limit=1");
   assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 2 }), [200, 1]);
   assert.deepEqual((await read("from=0")).offsets, [1, 3]);
