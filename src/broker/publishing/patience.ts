@@ -3,6 +3,7 @@
  * whether it waits for an answer before it goes on, so that is guessed from what it has done.
  */
 import type { Clock } from "../../platform/time/clock.ts";
+import type { Timer, Timers } from "../../platform/time/timers.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";
 import type { Destination } from "../destination.ts";
 
@@ -10,10 +11,15 @@ import type { Destination } from "../destination.ts";
 const SILENT_MS = 500;
 
 /**
- * A client that awaits batches of varying sizes seems to have room in its window, but sends nothing
- * while its publishes wait. After so many such waits in a row, its window is not trusted for a time.
+ * The end of a backlog or of a batch leaves room in the window, but nothing follows it. A client counts
+ * as held up when it has been quiet for so many of its usual gaps.
  */
-const HELD_UP = { silentMs: 100, times: 3, distrustMs: 5_000 };
+const QUIET = { gaps: 10, leastMs: 2, mostMs: 100 };
+/** The usual gap is the mean of about so many. */
+const GAPS_IN_MEAN = 32;
+
+/** A client that is held up so many times in a row awaits its answers, and its window is not trusted. */
+const HELD_UP = { times: 3, distrustMs: 5_000 };
 
 /** The window shrinks to this part each time that all is answered, so that an old burst is forgotten. */
 const WINDOW_KEPT = 0.9;
@@ -33,11 +39,18 @@ export class Patience {
   /** True if the last publish may wait only because the window seems to have room. */
   #sentInWindow = false;
   #answeredAt = Infinity;
-  #sentAt = 0;
+  #sentAt: number | undefined;
+  #gapMs = 0;
+  #quietTimer: Timer | undefined;
+  #wasHeldUp = false;
   #timesHeldUp = 0;
   #distrustedUntil = -Infinity;
 
-  constructor(private readonly clock: Clock, private readonly order: { endSharing(): void }) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly timers: Timers,
+    private readonly order: { endSharing(): void },
+  ) {}
 
   /** Notes a publish that gets no answer. */
   sentUnanswered(): void {
@@ -47,7 +60,9 @@ export class Patience {
 
   /** Notes a publish whose answer will follow. Answers keep their order, so an urgent one ends the wait. */
   sent(): void {
-    const now = this.#sentAt = this.clock.monotonic();
+    const now = this.clock.monotonic();
+    this.#gapMs += (Math.min(now - (this.#sentAt ?? now), SILENT_MS) - this.#gapMs) / GAPS_IN_MEAN;
+    this.#sentAt = now;
     if (this.#unanswered++ === 0) this.#followsSilence = now - this.#answeredAt >= SILENT_MS;
     this.#peak = Math.max(this.#peak, this.#unanswered);
     this.#window = Math.max(this.#window, this.#unanswered);
@@ -69,21 +84,34 @@ export class Patience {
     const isRequest = channel?.kind === "queue" || properties.responseTopic !== undefined ||
       properties.correlationData !== undefined;
     if (!this.#allows || isRequest) return false;
+    if (this.#sentInWindow) this.#quietTimer ??= this.timers.after(this.#quietMs, this.#checkQuiet);
     return this.#waits = true;
   }
+
+  get #quietMs(): number {
+    return Math.min(Math.max(QUIET.gaps * this.#gapMs, QUIET.leastMs), QUIET.mostMs);
+  }
+
+  readonly #checkQuiet = (): void => {
+    this.#quietTimer = undefined;
+    if (!this.#waits || !this.#sentInWindow) return;
+    const leftMs = this.#sentAt! + this.#quietMs - this.clock.monotonic();
+    if (leftMs > 0) return void (this.#quietTimer = this.timers.after(leftMs, this.#checkQuiet));
+    this.#wasHeldUp = true;
+    this.stopWaiting();
+  };
 
   answered(): void {
     this.#followsSilence = false;
     if (--this.#unanswered > 0) return;
     const now = this.#answeredAt = this.clock.monotonic();
-    if (this.#waits && this.#sentInWindow) this.#judgeWait(now);
-    this.#waits = false;
+    if (this.#wasHeldUp && ++this.#timesHeldUp >= HELD_UP.times) {
+      this.#distrustedUntil = now + HELD_UP.distrustMs;
+    } else if (this.#waits && this.#sentInWindow) this.#timesHeldUp = 0;
+    this.#quietTimer?.cancel();
+    this.#quietTimer = undefined;
+    this.#waits = this.#wasHeldUp = false;
     this.#window = Math.max(this.#peak, Math.floor(this.#window * WINDOW_KEPT));
     this.#peak = 0;
-  }
-
-  #judgeWait(now: number): void {
-    this.#timesHeldUp = now - this.#sentAt < HELD_UP.silentMs ? 0 : this.#timesHeldUp + 1;
-    if (this.#timesHeldUp >= HELD_UP.times) this.#distrustedUntil = now + HELD_UP.distrustMs;
   }
 }

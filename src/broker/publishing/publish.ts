@@ -126,7 +126,8 @@ export class Publisher implements Pipeline {
 
   /** Returns the `patience` for the callback of one connection. */
   newPatience(): Patience {
-    return new Patience(this.context.clock, this.destinations.broadcast.order);
+    const { clock, timers } = this.context;
+    return new Patience(clock, timers, this.destinations.broadcast.order);
   }
 
   /** Returns true if another payload without the RETAIN flag is known to have followed a message. */

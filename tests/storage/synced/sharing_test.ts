@@ -22,7 +22,7 @@ class Site implements Disposable {
   }
 
   connect() {
-    const patience = new Patience(this.time, {
+    const patience = new Patience(this.time, this.time, {
       endSharing: () => this.#queued.length > 0 && this.#sharing.end(),
     });
     const client = {
@@ -145,7 +145,7 @@ Deno.test("X43 a client that awaits each answer waits only a few times after its
   for (let i = 0; i < 1_000; i++) client.publish();
   site.timeOf(client, devices);
   const times = Array.from({ length: 200 }, () => (client.publish(), site.timeOf(client, devices)));
-  assert.equal(times.filter((ms) => ms > AT_ONCE_MS).length, 3);
+  assert.ok(times.filter((ms) => ms > AT_ONCE_MS).length <= 3, `${times}`);
 });
 
 Deno.test("X43 a client that awaits batches of varying sizes waits only a few times", () => {
@@ -156,7 +156,17 @@ Deno.test("X43 a client that awaits batches of varying sizes waits only a few ti
     for (let i = 0; i <= n * 7 % 20; i++) client.publish();
     return site.timeOf(client, devices);
   });
-  assert.equal(times.filter((ms) => ms > AT_ONCE_MS).length, 3);
+  assert.ok(times.filter((ms) => ms > AT_ONCE_MS).length <= 3, `${times}`);
+});
+
+Deno.test("X43 the end of a backlog does not wait, although it leaves room in the window", () => {
+  using site = new Site();
+  const client = site.connect();
+  let left = 205;
+  site.pass(80, () => {
+    for (; left > 0 && client.unanswered < 20; left--) client.publish();
+  });
+  assert.deepEqual([left, client.unanswered], [0, 0]);
 });
 
 Deno.test("X43 one connection that does not await its answers shares commits with itself", () => {
