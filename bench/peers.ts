@@ -1,5 +1,5 @@
 /**
- * The headline figures: speed and memory beside other brokers. It takes about ten minutes and wants a
+ * The headline figures: speed and memory beside other brokers. It takes about 15 minutes and wants a
  * quiet machine. `--write` puts them into RESULTS.md and the README, and draws the graph.
  * NEWER_MOSQUITTO names another mosquitto than conda-forge's, and NATS_BIN another NATS than that
  * of peers/nats.sh, from 2.10 on.
