@@ -56,7 +56,7 @@ export interface Recipient {
 }
 
 /** The read position of a session or a shared subscription. */
-interface Position {
+interface LogPosition {
   /** Schedules its write. */
   touch(): void;
 }
@@ -80,7 +80,7 @@ export class BroadcastLog implements Flushable {
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   /** The positions that `end` holds back, each with the last offset that it should pass. */
-  readonly #heldBack = new Map<Position, Offset>();
+  readonly #heldBack = new Map<LogPosition, Offset>();
   #released: Offset[] = [];
   /** The bytes of all dropped messages so far, and of those that are deleted. */
   readonly #dropped = { bytes: 0, deleted: 0 };
@@ -208,7 +208,7 @@ export class BroadcastLog implements Flushable {
    * Call it for a finished message. While an older one waits for its flush, no position can pass it. So
    * this one is written again afterwards, or a restart would repeat the message.
    */
-  touchOncePast(offset: Offset, position: Position): void {
+  touchOncePast(offset: Offset, position: LogPosition): void {
     if (offset < this.end) return;
     this.#heldBack.set(position, Math.max(offset, this.#heldBack.get(position) ?? 0));
   }

@@ -32,10 +32,10 @@ interface Newcomer {
   waiting: number;
   /**
    * The topics on which the session has received a retained publish as a normal message since it
-   * subscribed. The value is the sequence number of the latest one. The stored retained messages of
-   * these topics are not sent, because they would be duplicates.
+   * subscribed, each with the latest one's number and the moment of its receipt. The stored retained
+   * messages of these topics are not sent, because they would be duplicates.
    */
-  readonly heard: Map<string, number>;
+  readonly heard: Map<string, { readonly number: number; readonly at: number }>;
 }
 
 /**
@@ -62,7 +62,7 @@ export class PublishOrder {
   readonly #hearers = new Map<Session, Newcomer>();
   /** For each topic, the number of retained publishes that a new subscription would wait for. */
   readonly #pending = new TurnoverMap<string, number>();
-  /** The number of retained publishes that have been delivered so far. */
+  /** Numbers the retained publishes and the moments of their receipt. */
   #sequence = 0;
   #end: Offset = 0;
   /** The keys of ended connections whose messages still waited, by the connections' origins. */
@@ -196,32 +196,42 @@ export class PublishOrder {
     return stores || !this.#order.idle(key) ? this.#order.reserve([key]) : undefined;
   }
 
+  get hasNewcomers(): boolean {
+    return this.#newcomers.size > 0;
+  }
+
+  /** Call it at a retained publish's turn. Later ones get higher numbers. */
+  numberRetained(): number {
+    return ++this.#sequence;
+  }
+
+  /** Notes that the retained publish `number` on `topic` has reached the queues of these sessions. */
+  heard(topic: string, number: number, sessions: readonly Session[]): void {
+    const at = ++this.#sequence;
+    for (const session of sessions) {
+      const newcomer = this.#newcomers.get(session);
+      if (newcomer === undefined) continue;
+      newcomer.heard.set(topic, { number, at });
+      this.#hearers.set(session, newcomer);
+    }
+  }
+
   /**
-   * Notes that a retained publish on `topic` is being delivered to `subscribers`. Returns the
-   * sessions outside `subscribers` that must get it too.
+   * Returns the sessions that must get a retained publish, although they were not among its subscribers.
    *
    * The result covers this case:
    * 1. A session subscribes, and waits to read the stored retained messages.
    * 2. Meanwhile it receives a retained publish on `topic` as a normal message. To avoid a
    *   duplicate, the broker will not send it the stored message of `topic`.
-   * 3. A newer retained publish on `topic` follows, but its `subscribers` do not include the
+   * 3. A newer retained publish on `topic` follows, but its subscribers do not include the
    *   session. Without the extra delivery, the session would never get this newest value.
    */
-  retained(topic: string, subscribers: readonly Session[]): Session[] {
-    const sequence = ++this.#sequence;
+  leftWithOlder(topic: string, number: number): Session[] {
     const others: Session[] = [];
-    if (this.#newcomers.size === 0) return others;
-    for (const session of subscribers) {
-      const newcomer = this.#newcomers.get(session);
-      if (newcomer === undefined) continue;
-      newcomer.heard.set(topic, sequence);
-      this.#hearers.set(session, newcomer);
-    }
     for (const [session, { heard }] of this.#hearers) {
-      if ((heard.get(topic) ?? sequence) === sequence) continue;
-      heard.set(topic, sequence);
-      others.push(session);
+      if ((heard.get(topic)?.number ?? number) < number) others.push(session);
     }
+    this.heard(topic, number, others);
     return others;
   }
 
@@ -251,7 +261,7 @@ export class PublishOrder {
       const end = Math.max(next, this.#end);
       stored((record) =>
         (record.offset < end || waited?.(record) === true) &&
-        (newcomer.heard.get(record.message.topic) ?? 0) <= since
+        (newcomer.heard.get(record.message.topic)?.at ?? 0) <= since
       );
     });
   }

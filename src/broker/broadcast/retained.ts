@@ -369,19 +369,25 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
       message: shared === undefined ? message : referenceOf(message, shared.offset),
       offset: 0,
     }));
+    let hasEnded = false;
+    const end = (failure?: StorageFailure) => {
+      if (hasEnded) return;
+      hasEnded = true;
+      if (failure !== undefined) return this.#written(copies, recipients, failure);
+      rows.forEach(({ offset, message }, i) => {
+        const { shared, message: whole } = copies[i];
+        if (shared !== undefined) broadcastLog.payloads.referenced(offset, shared);
+        broadcastLog.recorded(offset, message, recipients, recordSize(whole));
+      });
+      this.#written(copies, recipients, undefined);
+    };
     logProvider.submit({
       rows,
       bytes: rows.reduce((sum, { message }) => sum + recordSize(message), 0),
       unpromised: true,
-      settled: (failure) => {
-        if (failure !== undefined) return this.#written(copies, recipients, failure);
-        rows.forEach(({ offset, message }, i) => {
-          const { shared, message: whole } = copies[i];
-          if (shared !== undefined) broadcastLog.payloads.referenced(offset, shared);
-          broadcastLog.recorded(offset, message, recipients, recordSize(whole));
-        });
-        this.#written(copies, recipients, undefined);
-      },
+      // The copies have a queue of their own, so they need not wait for the flush of older rows.
+      committed: end,
+      settled: end,
     });
     logProvider.hurry?.();
   }

@@ -127,7 +127,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   committed(): void {
     this.#isCommitted = true;
     this.publisher.destinations.broadcastLog.endWrite();
-    if (this.#moment !== "settled") this.#delivery.written(this.rows[0].offset);
+    if (this.#moment !== "settled") this.#delivery.committed(this.rows[0].offset);
   }
 
   settled(failure: StorageFailure | undefined): void {

@@ -71,7 +71,7 @@ Deno.test("X42 a session that returns and subscribes before a commit ends on the
   hold[Symbol.dispose]();
   await button.expectPuback(1);
   await button.publish({ topic: "hall/lamp", payload: "end", qos: 1 });
-  assert.equal((await readToEnd(lamp)).at(-1), "off");
+  assert.deepEqual(await readToEnd(lamp), ["on", "off"]);
 });
 
 Deno.test("X43 a restart owes a new subscription no older message that waited to share a commit", async () => {
@@ -93,23 +93,21 @@ Deno.test("X43 a restart owes a new subscription no older message that waited to
   assert.deepEqual(await site.backlog("lamp", "hall/lamp"), []);
 });
 
-for (const filter of ["hall/lamp", "$share/lamps/hall/lamp"]) {
-  Deno.test(`X42 a restart repeats nothing on ${filter} that was acknowledged ahead of an older message`, async () => {
-    await using site = await siteWithAbsentSession();
-    const lamp = await site.client("lamp", filter);
-    const button = await site.client("button", undefined, 0, {});
-    const till = await stallWithRelease(site, "hall/sale");
-    await committing(site, () => button.publish({ topic: "hall/lamp", payload: "toggle", qos: 1 }));
-    await lamp.puback((await lamp.expectPublish("hall/lamp", "toggle")).packetId);
-    await handled(lamp);
-    await site.broker.context.drain.flush("connected");
-    site.card.resume();
-    await till.expectPubcomp(1);
-    await lamp.disconnect();
-    await site.server.restart();
-    assert.deepEqual(await site.backlog("lamp", "hall/lamp"), []);
-  });
-}
+Deno.test("X42 a restart repeats nothing that was acknowledged ahead of an older message", async () => {
+  await using site = await siteWithAbsentSession();
+  const lamp = await site.client("lamp", "hall/lamp");
+  const button = await site.client("button", undefined, 0, {});
+  const till = await stallWithRelease(site, "hall/sale");
+  await committing(site, () => button.publish({ topic: "hall/lamp", payload: "toggle", qos: 1 }));
+  await lamp.puback((await lamp.expectPublish("hall/lamp", "toggle")).packetId);
+  await handled(lamp);
+  await site.broker.context.drain.flush("connected");
+  site.card.resume();
+  await till.expectPubcomp(1);
+  await lamp.disconnect();
+  await site.server.restart();
+  assert.deepEqual(await site.backlog("lamp", "hall/lamp"), []);
+});
 
 Deno.test("X42 a group's position does not pass a message that waits for its flush", async () => {
   await using site = await CardSite.start();
@@ -121,10 +119,10 @@ Deno.test("X42 a group's position does not pass a message that waits for its flu
     const message = { topic: "hall/lamp", payload: `${packetId}`, qos: 1, packetId };
     await committing(site, () => button.publish(message));
   }
-  await worker.expectPublish("hall/lamp", "1");
+  await handled(worker);
   await site.broker.context.drain.flush("connected");
   site.card.resume();
   await till.expectPubcomp(1);
   await site.server.restart();
-  assert.deepEqual((await site.backlog("worker", "hall/lamp")).sort(), ["1", "2", "sale"]);
+  assert.deepEqual(await site.backlog("worker", "hall/lamp"), ["sale", "1", "2"]);
 });

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { openDatabase } from "../../support/database.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
-import { CardSite, DURABLE } from "./site.ts";
+import { CardSite, DURABLE, readToEnd } from "./site.ts";
 
 const TEXT = new TextDecoder();
 
@@ -173,6 +173,62 @@ Deno.test("X42 a session that returns before a commit gets that topic's messages
   for (const payload of ["on", "dim", "off", "on again"]) {
     await lamp.expectPublish("hall/lamp", payload);
   }
+});
+
+Deno.test("X42 a repeated SUBSCRIBE brings no retained value ahead of older ones that are being stored", async () => {
+  await using site = await CardSite.start();
+  await (await site.client("lamp", "hall/#")).disconnect();
+  const button = await site.client("button", undefined, 0, {});
+  using hold = holdCommits(site);
+  for (const packetId of [1, 2]) {
+    const payload = `${packetId}`;
+    await button.publish({ topic: "hall/lamp", payload, qos: 1, retain: true, packetId });
+  }
+  await expectNothing(button);
+  const lamp = await site.client("lamp", "hall/#");
+  hold[Symbol.dispose]();
+  await button.publish({ topic: "hall/lamp", payload: "end", qos: 1, packetId: 3 });
+  assert.deepEqual(await readToEnd(lamp), ["1", "2"]);
+});
+
+Deno.test("X42 messages that waited for a QoS 2 flush keep their order among those of others", async () => {
+  await using site = await CardSite.start();
+  const properties = { ...DURABLE.properties, receiveMaximum: 1 };
+  const lamp = await site.client("lamp", "hall/#", 1, { ...DURABLE, properties });
+  const button = await site.client("button", undefined, 0, {});
+  const door = await site.client("door", undefined, 0, {});
+  await door.publish({ topic: "hall/door", payload: "open", qos: 1 });
+  const { packetId } = await lamp.expectPublish("hall/door");
+  site.server.time.passAtOnce(1_000);
+  await door.expectPuback(1);
+  await button.publish({ topic: "hall/lamp", payload: "1", qos: 2, retain: true });
+  await button.expectPubrec(1);
+  await stall(site);
+  await button.pubrel(1);
+  await button.publish({ topic: "hall/lamp", payload: "2", retain: true });
+  await button.publish({ topic: "hall/lamp", payload: "3", qos: 1, retain: true, packetId: 2 });
+  await expectNothing(button);
+  await door.publish({ topic: "hall/door", payload: "end", qos: 1 });
+  const logged = "SELECT count(*) FROM records WHERE topic LIKE 'hall/%'";
+  await until("their commit", () => site.server.sql(logged)[0] === 4);
+  await expectNothing(door);
+  site.card.resume();
+  await door.expectPuback(1);
+  await lamp.puback(packetId);
+  assert.deepEqual(await readToEnd(lamp), ["1", "2", "3"]);
+});
+
+Deno.test("X42 a new subscriber gets no waiting value that a committed one has replaced", async () => {
+  await using site = await CardSite.start();
+  site.server.configure({ broker: "retained: {qos0_commit_interval: 1m}" });
+  await site.server.restart();
+  const door = await site.client("door", undefined, 0, {});
+  await stall(site);
+  await door.publish({ topic: "state/bell", qos: 1, retain: true, payload: "first" });
+  await door.publish({ topic: "state/door", retain: true, payload: "open" });
+  await door.publish({ topic: "state/door", qos: 1, packetId: 2, retain: true, payload: "shut" });
+  await expectNothing(door);
+  await (await site.client("screen", "state/door", 0, {})).expectPublish("state/door", "shut");
 });
 
 Deno.test("X42 a message that went ahead keeps its packet identifier through a power cut", async () => {

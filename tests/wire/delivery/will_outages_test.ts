@@ -218,7 +218,6 @@ Deno.test("D19.17 a Will is not repeated in its channel while its table is at ma
   assert.equal(house.lines("a Will could not be published").length, 1);
 });
 
-// With this interval, a message at QoS 0 goes ahead of its write.
 const providerKeys = "publish_commit_interval: 2ms\npublish_commit_max_records: 1000";
 
 for (const failure of ["full", "disk", "failed"] as const) {
@@ -236,7 +235,8 @@ for (const failure of ["full", "disk", "failed"] as const) {
       const hear = async () => {
         for (const client of [watcher, member]) await taken(client, topic, "offline");
       };
-      if (qos === 0) await hear();
+      const isPassedOn = qos === 0 && failure !== "full";
+      if (isPassedOn) await hear();
       using late = await readerOn(house, "late", topic, 0);
       await house.time.pass(2_000);
       await house.settled();
@@ -245,7 +245,7 @@ for (const failure of ["full", "disk", "failed"] as const) {
         await house.time.pass(100);
         return house.counters.willsPublished.get("immediate") === 1;
       });
-      if (qos > 0) await hear();
+      if (!isPassedOn) await hear();
       await taken(late, topic, "offline");
       for (const client of [watcher, member, late]) await nothingMore(client);
     });

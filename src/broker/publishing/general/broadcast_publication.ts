@@ -86,11 +86,11 @@ export class BroadcastPublication extends GeneralPublication {
   }
 
   protected override committed(rows: readonly PublishRow[], isLast: boolean): void {
-    if (this.#moment === "committed" && isLast) this.#deliver();
-    if (!this.#goesAhead) return;
     const { logRow, required } = this;
-    if (logRow !== undefined && rows.includes(logRow)) this.#delivery.written(logRow.offset);
-    if (required !== undefined && rows.includes(required)) this.#delivery.retained(required.offset);
+    const isAll = this.#moment === "committed" && isLast;
+    const has = (row: PublishRow) => isAll || this.#goesAhead && rows.includes(row);
+    if (logRow === undefined ? isAll : has(logRow)) this.#delivery.committed(logRow?.offset ?? 0);
+    if (required !== undefined && has(required)) this.#delivery.retaining!.written(required.offset);
   }
 
   protected override logHasNoRoom(): void {
@@ -99,12 +99,8 @@ export class BroadcastPublication extends GeneralPublication {
 
   protected answered(): void {
     if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
-    this.#deliver();
-  }
-
-  #deliver(): void {
     this.#delivery.written(this.logRow?.offset ?? 0, this.fromMemory);
-    this.#delivery.retained(this.required?.offset ?? 0);
+    this.#delivery.retaining?.written(this.required?.offset ?? 0);
   }
 
   protected passesOn(failure: StorageFailure): boolean {
@@ -122,7 +118,7 @@ export class BroadcastPublication extends GeneralPublication {
   protected refused(passedOn: boolean): void {
     if (passedOn) return this.answered();
     this.#delivery.refused(this.logRow?.offset ?? 0);
-    this.#delivery.retained(0);
+    this.#delivery.retaining?.written(0);
   }
 }
 

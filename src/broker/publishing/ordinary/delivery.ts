@@ -10,6 +10,7 @@ import type { Session } from "../../session/session.ts";
 import type { ShareGroup } from "../../share/group.ts";
 import type { Accepted, Destinations, PublishCallback } from "../pipeline.ts";
 import { AheadDelivery } from "./ahead_delivery.ts";
+import { Retaining } from "./retaining.ts";
 
 const NOBODY: readonly never[] = [];
 
@@ -24,6 +25,8 @@ const NOBODY: readonly never[] = [];
 export class OrdinaryDelivery {
   /** The sessions and groups for which the message is stored, and that have not got it yet. */
   owed: readonly Recipient[];
+  /** Undefined unless the message is retained. */
+  readonly retaining: Retaining | undefined;
   readonly #keeping: readonly ShareGroup[];
   readonly #key: OrderKey;
   /** Undefined if the message need not wait for its turn. */
@@ -39,8 +42,6 @@ export class OrdinaryDelivery {
   #ahead: AheadDelivery[] | undefined;
   /** The sessions that count the message as coming, and its place in the order of the second step. */
   #awaiting: { readonly readers: readonly LogReader[]; place: OrderPlace<OrderKey> } | undefined;
-  #retainedOffset: Offset | undefined;
-  #valueWritten: ((offset: Offset) => void) | undefined;
 
   /** @param stores false if nothing is written for the message, unless it is retained */
   constructor(
@@ -59,7 +60,7 @@ export class OrdinaryDelivery {
       : [...audience.recipients, ...this.#keeping];
     this.#key = callback.orderKey ?? message.clientId;
     this.#turn = order.publish(message, stores || this.owed.length > 0, this.#key);
-    if (message.retain) this.#valueWritten = order.writing(message.topic);
+    if (message.retain) this.retaining = new Retaining(destinations.broadcast, message.topic);
   }
 
   get hasTurn(): boolean {
@@ -89,17 +90,19 @@ export class OrdinaryDelivery {
     this.#end("written", offset);
   }
 
+  /**
+   * Like `written`, before the flush. Behind an older row that waits for its flush, the message waits too,
+   * because a session orders its stored messages and those in memory by their offsets.
+   */
+  committed(offset: Offset): void {
+    if (offset <= this.destinations.broadcastLog.end) this.written(offset);
+  }
+
   /** @param offset where the log has the message all the same, or 0 */
   refused(offset: Offset): void {
     if (this.#outcome !== undefined) return;
     if (offset > 0) this.destinations.broadcastLog.recorded(offset, this.accepted.message, []);
     this.#end("refused", 0);
-  }
-
-  /** Says where the retained store has the message, or 0 if it has not. */
-  retained(offset: Offset): void {
-    this.#retainedOffset ??= offset;
-    this.#endRetaining();
   }
 
   #end(outcome: "written" | "refused", offset: Offset): void {
@@ -124,38 +127,36 @@ export class OrdinaryDelivery {
   run(): void {
     this.#state = "sent";
     const message = this.#message;
+    if (message === undefined || this.#outcome === "refused") return this.retaining?.delivered();
+    const subscribers = unreached(this.accepted.subscribers, this.callback.reached);
+    let behindLog: readonly Session[] = NOBODY;
     try {
-      if (message === undefined || this.#outcome === "refused") return;
-      this.#sendLive(message);
+      behindLog = this.#sendLive(message, subscribers);
       if (this.owed.length === 0) return;
       const { order } = this.destinations.broadcast;
       if (this.#outcome !== undefined && order.hasQueued(message, this.#key)) this.#queue();
       else this.#await(message);
     } finally {
-      this.#endRetaining();
+      this.retaining?.sent(message, this.#key, subscribers, () => {
+        const readers = this.#outcome === "refused" ? NOBODY : this.#awaiting?.readers ?? NOBODY;
+        return [...behindLog, ...readers.map(({ session }) => session)];
+      });
     }
   }
 
-  #endRetaining(): void {
-    const ended = this.#valueWritten;
-    if (ended === undefined || this.isUnsent || this.#retainedOffset === undefined) return;
-    this.#valueWritten = undefined;
-    ended(this.#retainedOffset);
-  }
-
-  #sendLive(message: Message): void {
-    const { broadcast, broadcast: { order } } = this.destinations;
+  /** Returns the sessions that get the message only behind an older one. */
+  #sendLive(message: Message, subscribers: readonly Session[]): readonly Session[] {
+    const { order } = this.destinations.broadcast;
     const { reached } = this.callback;
-    const subscribers = unreached(this.accepted.subscribers, reached);
     // An alert that `max_bytes` keeps out of the log still reaches all who are connected.
     const toAll = this.#outcome === "written" && this.#offset === 0 && isAlert(message.topic);
     if (toAll) this.#fromMemory = undefined;
     const live = toAll ? subscribers : unreached(this.audience.live, reached);
     const groups = this.#liveGroups(toAll);
     if (reached) live.forEach(({ link }) => link && reached.add(link));
-    if (order.wouldOvertake(message, this.#key)) this.#sendBehindLog(message, live, groups);
-    else this.#offer(message, live, groups);
-    if (message.retain) broadcast.deliver(message, order.retained(message.topic, subscribers));
+    if (order.wouldOvertake(message, this.#key)) return this.#sendBehindLog(message, live, groups);
+    this.#offer(message, live, groups);
+    return NOBODY;
   }
 
   #liveGroups(toAll: boolean): readonly ShareGroup[] {
@@ -179,14 +180,18 @@ export class OrdinaryDelivery {
    * Those who may still get an older message of the topic from the log get this one after it. That
    * includes absent sessions, because one that returns by then would end on the older message.
    */
-  #sendBehindLog(message: Message, live: readonly Session[], groups: readonly ShareGroup[]): void {
+  #sendBehindLog(
+    message: Message,
+    live: readonly Session[],
+    groups: readonly ShareGroup[],
+  ): readonly Session[] {
     const { broadcast, broadcast: { order } } = this.destinations;
     const { now = [], later = [] } = Object.groupBy(
       live,
       (session) => logReaders.of(session)?.coming ? "later" : "now",
     );
     this.#offer(message, now, NOBODY);
-    if (later.length === 0 && groups.length === 0) return;
+    if (later.length === 0 && groups.length === 0) return later;
     const readers = later.map((session) => logReaders.of(session)!);
     for (const reader of readers) reader.coming++;
     order.whenQueued(order.queuing(message, this.#key), () => {
@@ -194,9 +199,10 @@ export class OrdinaryDelivery {
       broadcast.deliverBehindLog(message, later, this.bytes);
       this.#offer(message, NOBODY, groups);
     });
-    if (groups.length === 0 && !later.some(({ link }) => link)) return;
+    if (groups.length === 0 && !later.some(({ link }) => link)) return later;
     if (message.qos === 0) order.hurry();
     else order.endSharing();
+    return later;
   }
 
   /** Sends the message to the durable sessions that can take it now. The others wait for the log. */

@@ -51,20 +51,24 @@ export class DatabaseDeferredValues implements DeferredValues {
     const record = { offset: this.#nextOffset++, message };
     const offsets = [record.offset];
     const row = { kind: "retain" as const, store: this.store, message, offset: 0 };
-    const settled = (failure: StorageFailure | undefined) => {
+    let waits = true;
+    // It may settle only after a flush, while a newer value of its commit is read already.
+    const committed = () => {
+      if (!waits) return;
+      waits = false;
       this.#added.delete(topic);
       if (this.get(topic) === record) {
         this.#values.delete(topic);
         this.#unknown.delete(topic);
-      } else if (this.#values.has(topic)) {
-        // The newer value may have been counted already, while this one waited for a flush.
-        this.#lookUp(topic);
-      }
-      if (failure === undefined) offsets.push(row.offset);
-      else lost(failure);
+      } else if (this.#values.has(topic)) this.#lookUp(topic);
+      if (row.offset > 0) offsets.push(row.offset);
+    };
+    const settled = (failure: StorageFailure | undefined) => {
+      committed();
+      if (failure !== undefined) lost(failure);
     };
     const bytes = recordSize(message) + OVERHEAD_BYTES;
-    const entry: PublishEntry = { rows: [row], bytes, deferred: true, settled };
+    const entry: PublishEntry = { rows: [row], bytes, deferred: true, committed, settled };
     this.#values.set(topic, { record, entry, offsets });
     this.writes.submit(entry);
     if (!replaced) this.#lookUp(topic);
