@@ -2,25 +2,8 @@
 import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
+import { expectNothing, holdCommits, siteWithAbsentSession } from "./ahead.ts";
 import { CardSite, readToEnd, subscribes } from "./site.ts";
-
-/** Everything on `hall/#` at QoS 1 or 2 stays in the log, for a session that is away. */
-async function siteWithAbsentSession(): Promise<CardSite> {
-  const site = await CardSite.start();
-  await (await site.client("away", "hall/#", 2)).disconnect();
-  return site;
-}
-
-async function handled(client: WireClient): Promise<void> {
-  await client.pingreq();
-  await client.expectPingresp();
-}
-
-function holdCommits(site: CardSite): Disposable {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  site.broker.providers.get("store").publishAfter(promise);
-  return { [Symbol.dispose]: resolve };
-}
 
 /** Leaves a QoS 2 message in the log, where it waits for a flush that stalls. */
 async function stallWithRelease(site: CardSite, topic: string): Promise<WireClient> {
@@ -66,7 +49,7 @@ Deno.test("X42 a session that returns and subscribes before a commit ends on the
   using hold = holdCommits(site);
   await button.publish({ topic: "hall/lamp", payload: "on", qos: 1, retain: true });
   await button.publish({ topic: "hall/lamp", payload: "off", retain: true });
-  await handled(button);
+  await expectNothing(button);
   const lamp = await site.client("lamp", "hall/#");
   hold[Symbol.dispose]();
   await button.expectPuback(1);
@@ -100,7 +83,7 @@ Deno.test("X42 a restart repeats nothing that was acknowledged ahead of an older
   const till = await stallWithRelease(site, "hall/sale");
   await committing(site, () => button.publish({ topic: "hall/lamp", payload: "toggle", qos: 1 }));
   await lamp.puback((await lamp.expectPublish("hall/lamp", "toggle")).packetId);
-  await handled(lamp);
+  await expectNothing(lamp);
   await site.broker.context.drain.flush("connected");
   site.card.resume();
   await till.expectPubcomp(1);
@@ -119,7 +102,7 @@ Deno.test("X42 a group's position does not pass a message that waits for its flu
     const message = { topic: "hall/lamp", payload: `${packetId}`, qos: 1, packetId };
     await committing(site, () => button.publish(message));
   }
-  await handled(worker);
+  await expectNothing(worker);
   await site.broker.context.drain.flush("connected");
   site.card.resume();
   await till.expectPubcomp(1);

@@ -3,30 +3,10 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { openDatabase } from "../../support/database.ts";
 import { until } from "../../support/wait.ts";
-import type { WireClient } from "../../support/wire.ts";
+import { expectNothing, holdCommits, siteWithAbsentSession } from "./ahead.ts";
 import { CardSite, DURABLE, readToEnd } from "./site.ts";
 
 const TEXT = new TextDecoder();
-
-/** Everything on `hall/#` at QoS 1 or 2 must be stored for a session that is away. */
-async function siteWithAbsentSession(options = {}): Promise<CardSite> {
-  const site = await CardSite.start(options);
-  await (await site.client("away", "hall/#", 2)).disconnect();
-  return site;
-}
-
-/** A PINGRESP follows whatever the broker has sent before it. */
-async function expectNothing(client: WireClient): Promise<void> {
-  await client.pingreq();
-  await client.expectPingresp();
-}
-
-/** Keeps publishes from being committed, while sessions can still be written. */
-function holdCommits(site: CardSite): Disposable {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  site.broker.providers.get("store").publishAfter(promise);
-  return { [Symbol.dispose]: resolve };
-}
 
 async function stall(site: CardSite): Promise<void> {
   await site.flush();
