@@ -16,6 +16,7 @@ import { rateRefusal } from "../broker/refusals/refusing.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { HttpError, type HttpRequest } from "../listeners/http/message.ts";
 import { type Offset, utf8Length } from "../storage/record.ts";
+import { notePosted } from "./posted_records.ts";
 import { askBackEnd, lapseRefusal } from "./rights.ts";
 import type { HttpCaller } from "./route.ts";
 import type { TimedRefusal } from "./statuses.ts";
@@ -69,7 +70,10 @@ export function publishFor(
   const callback: PublishCallback = {
     user,
     address,
-    taken: ({ messageId: id }, offset) => accepted = { kind: "taken", id, channel, offset },
+    taken: ({ messageId: id }, offset) => {
+      accepted = { kind: "taken", id, channel, offset };
+      if (holder?.kind === "append") notePosted(holder, offset);
+    },
     answered: (_token, refusal) => {
       reserved?.release();
       if (deletes && refusal === NO_GRANT) refusal = NO_GRANT_TO_DELETE;

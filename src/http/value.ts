@@ -5,6 +5,7 @@ import { traceRefusal } from "../broker/refusals/refusing.ts";
 import { isExpired } from "../broker/session/delivery.ts";
 import { HttpError, type HttpResponse } from "../listeners/http/message.ts";
 import { flushedEnd } from "../storage/contract.ts";
+import { flushPosted } from "./posted_records.ts";
 import type { StoredRecord } from "../storage/record.ts";
 import { isSystem, topicFault } from "../topics/filter.ts";
 import { recordJson } from "./records/record_json.ts";
@@ -98,6 +99,7 @@ async function currentRecord(broker: HttpCore, topic: string): Promise<StoredRec
     );
   }
   if (channel?.kind === "append") {
+    await flushPosted(channel);
     const records = await TopicRecords.open(channel, topic, {
       from: undefined,
       to: undefined,

@@ -2,6 +2,7 @@
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { flushedEnd } from "../../storage/contract.ts";
+import { flushPosted } from "../posted_records.ts";
 import { QUEUE_FORM } from "../../topics/queue_filter.ts";
 import type { ApplicationRoute, HttpCall } from "../route.ts";
 import { refusalResponse } from "../statuses.ts";
@@ -56,6 +57,7 @@ async function openReader(
   const channel = logNamed(broker, names.name);
   const rights = new ReadRights(caller, channel, routes, broker.access);
   await rights.admit(filters);
+  await flushPosted(channel);
   admitReader(caller.user);
   // A stream starts where a new subscriber of the channel does.
   const start: ReadStart = from ??

@@ -59,6 +59,18 @@ Deno.test("X41 a publish over HTTP causes no flush at QoS 0", async () => {
   }
 });
 
+Deno.test("X41 a program reads over HTTP what it has just published there at QoS 0", async () => {
+  await using site = await CardSite.start({ channels: "history: {type: append}" });
+  const at = (path: string) => `http://127.0.0.1:${site.httpPort}/v1/${path}`;
+  const post = async (body: string) =>
+    await (await fetch(at("topics/history/a?qos=0"), { method: "POST", body })).text();
+  await post("first");
+  assert.equal(await (await fetch(at("topics/history/a"))).text(), "first");
+  await post("second");
+  const { records } = await (await fetch(at("channels/history/records"))).json();
+  assert.deepEqual(records.map(({ payload }) => payload), ["first", "second"]);
+});
+
 Deno.test("X41 a transient AMQP message causes a flush only if its confirm promises it", async () => {
   await using site = await CardSite.start();
   const screen = await site.client("screen", "log/#", 0, CLEAN);
