@@ -36,6 +36,7 @@ for (const direction of ["in", "out"]) {
     const acknowledged = line();
     await publish(gateway, acknowledged);
     await ear.upTo([acknowledged]);
+    await until("the rows", () => stored().length === sent.length);
     assert.deepEqual(stored(), sent);
   });
 }

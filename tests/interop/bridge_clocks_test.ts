@@ -73,5 +73,6 @@ Deno.test("D18.24 what the centre reports after its clock went back all reaches 
   await publish(centre, ...lines.slice(1).map(retained));
   link.open = true;
   assert.deepEqual(await ear.upTo([lines[3]]), lines);
+  await until("the rows", async () => (await rowsAt(gateway, "t")).length >= lines.length);
   assert.equal((await rowsAt(gateway, "t")).length, lines.length);
 });

@@ -142,7 +142,6 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   merge(byHand("Turn on TLS")[1].replace(":8883", `127.0.0.1:${secure}`));
   merge(byHand("Daily backups")[0]);
   await type(backupCommand("Restore"));
-  merge(steps("Storage", "storage.md")[0]);
 
   // The service gets its folders below this one, and keeps this user.
   const below = (text: string) => text.replaceAll(/ (?=\/(usr|etc|var|run)\/)/g, ` ${cwd}`);

@@ -177,11 +177,14 @@ export class House implements AsyncDisposable {
 
   /** Waits until no read or write of a store is under way. */
   async settled(): Promise<void> {
-    await until("the writes to settle", () => {
-      const providers = [...this.providers.values()];
-      return this.faults.underWay === 0 && this.#activity.idle &&
-        providers.every((provider) => provider.statistics().waitingEntries === 0);
-    });
+    const providers = [...this.providers.values()];
+    const areWritten = () =>
+      this.faults.underWay === 0 && this.#activity.idle &&
+      providers.every((provider) => provider.statistics().waitingEntries === 0);
+    await until("the writes to settle", areWritten);
+    // A step of QoS 2 goes on only after its flush, and may then write again.
+    await Promise.allSettled(providers.map(({ flushes }) => flushes?.all()));
+    await until("the writes to settle", areWritten);
     await new Promise((resolve) => setTimeout(resolve, 0));
   }
 

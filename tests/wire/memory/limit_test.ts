@@ -151,8 +151,9 @@ Deno.test("L8 a queue is named, blocked and recovers; a lower limit opens all da
     assert.deepEqual([limit, owners[0].name], [LIMIT_MIB * MIB, "camera"]);
     assert.equal((await site.json("memory/owners")).rows[0].name, "camera");
     assert.equal((await site.json("overview/memory")).rows[0].holder, "amqp_messages");
-    const { problems } = await site.json("overview/status");
-    assert.ok(problems.some(({ kind }: { kind: string }) => kind === "memory"));
+    const isReported = async () =>
+      (await site.json("overview/status")).problems.some(({ kind }) => kind === "memory");
+    await until("the problem", isReported);
     const metrics = Metrics.parse(await (await site.get("/metrics")).text());
     assert.ok(metrics.get("saguin_memory_state")! >= 1);
     assert.ok(metrics.get("saguin_memory_owner_bytes", { kind: "queue", owner: "camera" })! > MIB);
