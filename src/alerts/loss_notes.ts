@@ -112,7 +112,7 @@ class LossWriter {
     if (ms >= this.#withinMs) return;
     this.#withinMs = ms;
     this.#timer?.cancel();
-    // A memory provider evicts in the middle of a write, where no other may begin.
+    // Queues in a memory provider yield in the middle of a write, where no other may begin.
     if (ms === 0) queueMicrotask(() => this.#save());
     else this.#timer = this.context.timers.after(ms, () => this.#save());
   }

@@ -1,7 +1,8 @@
 import type { Limits } from "../config/configuration.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
-import { CUT_TO, largestOf, type RoomBudget } from "./room/budget.ts";
+import { CUT_TO, type RoomBudget } from "./room/budget.ts";
+import { largestOf } from "./room/cutting.ts";
 import type { Loan } from "./room/loan.ts";
 
 /**

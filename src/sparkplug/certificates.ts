@@ -146,6 +146,7 @@ function redirect(
     // Its answer waits for the certificate, which does not wait for others.
     patience: undefined,
     unpromised: callback.unpromised,
+    unconfirmed: callback.unconfirmed,
     storesFirst: callback.storesFirst,
     orderKey: callback.orderKey,
     isAmqp: callback.isAmqp,

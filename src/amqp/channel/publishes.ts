@@ -102,6 +102,7 @@ export class Publishes implements AmqpPublisher {
     const publication = publishing.place(accepted, publish.mandatory, channel.link.orderKey);
     if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
     publication.unpromised = this.#promisesNothing(publication);
+    publication.unconfirmed = !this.confirming;
     this.#notePace(publication);
     if (this.confirming && this.#lacksLease(publication)) {
       publication.unsubmitted?.();

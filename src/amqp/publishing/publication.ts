@@ -75,6 +75,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   orderKey: symbol | undefined;
   /** Nobody is promised that the message is on disk, so it causes no flush. */
   unpromised = false;
+  /** The publisher uses neither confirms nor a transaction. */
+  unconfirmed = false;
   /** Set if the message goes only to MQTT, where it may wait to share a commit. */
   patience: Patience | undefined;
   /** Only suspended bindings match the message, so the publish is refused. */

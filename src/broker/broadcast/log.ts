@@ -18,7 +18,7 @@ import { type Owed, OWED_PLACE_BYTES } from "./owed.ts";
 import { SharedPayloads } from "./shared_payloads.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
-import { type EvictableQueue, Evictions, PAUSE_MS } from "../drops/evictions.ts";
+import { type LogQueue, PAUSE_MS } from "../room/absent_queues.ts";
 
 const FULL_WARNING_MS = 10_000;
 
@@ -33,12 +33,9 @@ const BUSY_RELEASE_MS = 3_000;
 
 /**
  * Once the log has grown by this many bytes since the last deletion, the next flush deletes the
- * delivered messages. Otherwise they could fill storage, and undelivered messages would be evicted.
+ * delivered messages. Otherwise they could fill storage.
  */
 const BUSY_RELEASE_BYTES = 64 * 1024;
-
-/** While queued messages can expire, the log looks at the room in storage each time it has grown by this much. */
-const ROOM_CHECK_BYTES = 16 * 1024;
 
 /** A persistent session or a shared subscription, for which messages are stored. */
 export interface Recipient {
@@ -73,7 +70,6 @@ export class BroadcastLog implements Flushable {
   readonly label = "removals from the broadcast log";
   readonly tail = new Tail();
   readonly payloads: SharedPayloads;
-  readonly evictions: Evictions;
   readonly expiries: LogExpiries;
   /** Stores the messages that were sent without a write, so that no newer one gets ahead of them. */
   beforeWrite: (() => void) | undefined;
@@ -89,18 +85,17 @@ export class BroadcastLog implements Flushable {
   #bytesSinceDeletion = 0;
   #writes = 0;
   #written: PromiseWithResolvers<void> | undefined;
-  #bytesSinceRoomCheck = 0;
   /** The monotonic time before which the queues are not searched for expired messages again. */
   #sweepFrom = -Infinity;
+  #yieldWarnedAt = -Infinity;
   #noRoom = { messages: 0, deliveries: 0, warnedAt: -Infinity };
 
   constructor(
     readonly store: AppendStore,
     readonly sessions: SessionStore,
     readonly context: Context,
-    private readonly queues: () => Iterable<EvictableQueue> = () => [],
+    private readonly queues: () => Iterable<LogQueue> = () => [],
   ) {
-    this.evictions = new Evictions(context, queues);
     this.expiries = new LogExpiries(context.clock);
     this.#reported = new Watermark(store.next());
     this.payloads = new SharedPayloads({
@@ -108,7 +103,6 @@ export class BroadcastLog implements Flushable {
       committed: (offset, message) => this.#committed(offset, message),
       release: (offset) => this.#release(offset),
     });
-    store.onEviction((offsets) => this.#evicted(this.payloads.evicted(offsets)));
   }
 
   /**
@@ -167,30 +161,19 @@ export class BroadcastLog implements Flushable {
     this.expiries.add(offset, message);
     for (const recipient of recipients) recipient.owe(owed, onlyForNow);
     memory.grew(recipients.length * OWED_PLACE_BYTES);
-    if (this.expiries.isEmpty || (this.#bytesSinceRoomCheck += bytes) < ROOM_CHECK_BYTES) return;
-    this.#bytesSinceRoomCheck = 0;
-    if (this.context.bursts.room.isStorageTight) this.#sweepExpired();
   }
 
-  /** Full storage evicts the oldest messages, expired or not. So the expired ones are deleted first. */
-  #sweepExpired(): void {
+  /** Deletes the queued messages that have expired. Returns undefined if it has found none. */
+  dropExpired(): Promise<void> | undefined {
     const now = this.context.clock.monotonic();
-    if (this.expiries.isEmpty || now < this.#sweepFrom) return;
+    if (this.expiries.isEmpty || now < this.#sweepFrom) return undefined;
     this.#sweepFrom = now + PAUSE_MS.least;
-    // The provider may be in the middle of a write, where no other may begin.
-    queueMicrotask(() => {
-      let hasDropped = false;
-      for (const queue of this.queues()) {
-        if (queue.dropExpired()) hasDropped = true;
-        this.#sweepFrom += PAUSE_MS.forEachQueue;
-      }
-      if (hasDropped) void this.#delete();
-    });
-  }
-
-  /** Takes a message that was not found in the log. Returns true if it had expired by then. */
-  wentExpired(offset: Offset): boolean {
-    return this.expiries.isOver(offset) && !this.evictions.isLost(offset);
+    let hasDropped = false;
+    for (const queue of this.queues()) {
+      if (queue.dropExpired()) hasDropped = true;
+      this.#sweepFrom += PAUSE_MS.forEachQueue;
+    }
+    return hasDropped ? this.#delete() : undefined;
   }
 
   #committed(offset: Offset, message: BorrowedMessage, bytes = recordSize(message)): void {
@@ -222,11 +205,11 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Called when a message could not be stored because the log is full and has nothing to evict.
-   * Returns those to whom the caller must offer it from memory. The others lose it.
-   * @param losers collects the others if the publish may yet be refused. The caller then reports them.
+   * Called when `max_bytes` leaves no room for a message that cannot be refused. Returns those to whom
+   * the caller must offer it from memory. The others lose it.
+   * @param losers collects the others, whom the caller reports unless the publish fails as a whole
    */
-  noRoom(recipients: readonly Recipient[], losers?: Recipient[]): readonly MemoryRecipient[] {
+  noRoom(recipients: readonly Recipient[], losers: Recipient[]): readonly MemoryRecipient[] {
     const served: MemoryRecipient[] = [];
     for (const recipient of recipients) {
       const { fromMemory } = recipient;
@@ -235,32 +218,31 @@ export class BroadcastLog implements Flushable {
         continue;
       }
       recipient.lost();
-      if (losers === undefined) recipient.reportLoss?.();
-      else losers.push(recipient);
+      losers.push(recipient);
     }
     const losses = recipients.length - served.length;
-    if (losses > 0) this.#warnOfNoRoom(1, losses);
+    if (losses > 0) this.#warnOfNoRoom(losses);
     return served;
   }
 
-  /**
-   * The loss is counted now, and not when a recipient tries to read the message. Otherwise a
-   * restart in between would hide the loss.
-   */
-  #evicted(offsets: readonly Offset[]): void {
-    const isWanted = (offset: Offset) => this.#owers.has(offset) && !this.expiries.isOver(offset);
-    this.evictions.add(offsets, isWanted);
-    this.#sweepExpired();
-    const owed = offsets.filter(isWanted).map((offset) => this.#owers.get(offset)!);
-    if (owed.length === 0) return;
-    const deliveries = owed.reduce((sum, owers) => sum + owers);
-    this.context.counters.deliveriesEvicted += deliveries;
-    this.#warnOfNoRoom(owed.length, deliveries);
+  /** Counts a message that the queue of `subscriber` has given up for full storage. */
+  yielded(subscriber: string): void {
+    const { counters, clock, log } = this.context;
+    counters.deliveriesEvicted++;
+    if (clock.monotonic() - this.#yieldWarnedAt < FULL_WARNING_MS) return;
+    this.#yieldWarnedAt = clock.monotonic();
+    log.warn(
+      "queues fill the storage; the longest of an absent subscriber loses its oldest messages",
+      {
+        client: subscriber,
+        remedy: "forget the session if it is abandoned, or raise the provider's max_bytes",
+      },
+    );
   }
 
-  #warnOfNoRoom(messages: number, deliveries: number): void {
+  #warnOfNoRoom(deliveries: number): void {
     const totals = this.#noRoom;
-    totals.messages += messages;
+    totals.messages++;
     totals.deliveries += deliveries;
     const now = this.context.clock.monotonic();
     if (now - totals.warnedAt < FULL_WARNING_MS) return;
@@ -298,7 +280,6 @@ export class BroadcastLog implements Flushable {
     else {
       this.#owers.delete(offset);
       this.#dropped.bytes += droppedBytes;
-      this.evictions.forget(offset);
       this.#release(offset);
     }
   }

@@ -1,6 +1,5 @@
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { BroadcastLog, MemoryRecipient, Recipient } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { charged, EXPIRED_KEPT_MS, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
@@ -9,6 +8,7 @@ import { shedForRoom } from "../session/shed.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
+import type { LogQueue } from "../room/absent_queues.ts";
 import { type Borrower, Loan } from "../room/loan.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { RowWriter } from "../session/row_writer.ts";
@@ -26,7 +26,8 @@ export const logReaders = new SessionSlot<LogReader>();
 export const memoryFallbacks = new SessionSlot<MemoryRecipient>();
 
 /** Queues and sends the stored MQTT messages that wait for one persistent session, in order. */
-export class LogReader implements DeliverySource, MessageSource, StoredQueue, Recipient, Borrower {
+export class LogReader
+  implements DeliverySource, MessageSource, StoredQueue, Recipient, Borrower, LogQueue {
   readonly owed = new OwedList();
   /** The messages that others have got ahead of their commit, and that have yet to reach this session. */
   coming = 0;
@@ -183,9 +184,7 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
   dropOldest(cause: SubscriberLossCause): void {
     if (this.dropExpired()) return;
     shedForRoom(this.session, this.context, cause);
-    if (!this.broadcastLog.evictions.isReported(this.owed.firstOffset!)) {
-      this.context.subscriberLosses.ofSession(this.session, cause);
-    }
+    this.context.subscriberLosses.ofSession(this.session, cause);
     this.#release(this.#take(this.owed));
   }
 
@@ -197,9 +196,17 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     this.context.subscriberLosses.ofSession(this.session, "storage_full");
   }
 
-  evicted(offsets: EvictedOffsets): void {
-    const messages = this.owed.countOf(offsets) + (this.#copies?.countOf(offsets) ?? 0);
-    this.context.subscriberLosses.ofSession(this.session, "storage_full", messages);
+  get spareBytes(): number {
+    if (this.session.link !== undefined) return this.#loan?.borrowedByStalled ?? 0;
+    return this.owed.bytes + (this.#copies?.bytes ?? 0);
+  }
+
+  yieldOldest(): void {
+    if (this.dropExpired()) return;
+    this.lost();
+    this.reportLoss();
+    this.broadcastLog.yielded(this.session.clientId);
+    this.#release(this.#take());
   }
 
   get fromMemory(): MemoryRecipient | undefined {
@@ -263,7 +270,8 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     const message = (this.#pages ??= this.#newPages()).at(offset);
     if (message === undefined) return false;
     if (message === "gone") {
-      this.#countGone(offset);
+      // Only damage removes a queued message, and that has its own alert.
+      this.lost();
       this.#release(this.#take());
       return true;
     }
@@ -280,14 +288,6 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     const sent = verdict === "send" && send(this, session, outgoing, grant!, log);
     if (typeof sent !== "object") this.#release(owed);
     return true;
-  }
-
-  #countGone(offset: Offset): void {
-    if (this.broadcastLog.wentExpired(offset)) {
-      return void this.context.counters.deliveriesExpired++;
-    }
-    this.lost();
-    if (this.broadcastLog.evictions.isUnreported(offset)) this.reportLoss();
   }
 
   get kind(): "broadcast" {

@@ -1,6 +1,5 @@
 import type { Clock } from "../../platform/time/clock.ts";
 import type { Offset } from "../../storage/record.ts";
-import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { LogExpiries } from "./expiries.ts";
 import { forgetSoonest, PieceExpiries } from "./piece_expiries.ts";
 import {
@@ -258,20 +257,6 @@ export class OwedList {
       for (let at = from; at < piece.length; at += 2) yield piece[at];
       from = 0;
     }
-  }
-
-  countOf({ all, lowest, highest }: EvictedOffsets): number {
-    const pieces = this.#pieces;
-    // The queue may begin with many offsets that were evicted earlier.
-    const first = this.#firstPieceReaching(lowest);
-    let count = 0;
-    for (let i = first; i < pieces.length; i++) {
-      for (let at = i === 0 ? this.#head : 0; at < pieces[i].length; at += 2) {
-        if (pieces[i][at] > highest) return count;
-        if (all.has(pieces[i][at])) count++;
-      }
-    }
-    return count;
   }
 }
 

@@ -1,7 +1,6 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { errorText } from "../../platform/log/log.ts";
 import {
-  isAtBound,
   type LatestStore,
   type Provider,
   StorageClosed,
@@ -357,7 +356,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     void Promise.all(storing).then((failures) => {
       const failure = failures.find((each) => each !== undefined);
       if (failure === undefined) this.#submit(copies, recipients);
-      else this.#written(copies, recipients, failure);
+      else this.#written(copies, failure);
     });
   }
 
@@ -373,13 +372,13 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     const end = (failure?: StorageFailure) => {
       if (hasEnded) return;
       hasEnded = true;
-      if (failure !== undefined) return this.#written(copies, recipients, failure);
+      if (failure !== undefined) return this.#written(copies, failure);
       rows.forEach(({ offset, message }, i) => {
         const { shared, message: whole } = copies[i];
         if (shared !== undefined) broadcastLog.payloads.referenced(offset, shared);
         broadcastLog.recorded(offset, message, recipients, recordSize(whole));
       });
-      this.#written(copies, recipients, undefined);
+      this.#written(copies, undefined);
     };
     logProvider.submit({
       rows,
@@ -394,7 +393,6 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
 
   #written(
     copies: readonly RetainedCopy[],
-    recipients: readonly Recipient[],
     failure: StorageFailure | undefined,
   ): void {
     const { broadcastLog } = this.deps;
@@ -403,12 +401,8 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     for (const copy of copies) {
       if (copy.shared !== undefined) broadcastLog.payloads.unclaim(copy.shared);
       if (failure === undefined) continue;
-      const isLost = isAtBound(failure) && logReaders.of(this.session)!.fromMemory === undefined;
-      if (isLost) broadcastLog.noRoom(recipients);
-      else {
-        this.#withoutLog = true;
-        this.#unlogged.push(copy);
-      }
+      this.#withoutLog = true;
+      this.#unlogged.push(copy);
     }
     this.#wake();
   }

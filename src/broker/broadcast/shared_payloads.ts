@@ -23,7 +23,6 @@ export class SharedPayload {
   /** Resolves when the payload has been stored. The value is the failure, if the write failed. */
   stored: Promise<StorageFailure | undefined> = Promise.resolve(undefined);
   /** True if the payload was deleted to free space, because storage was full. */
-  evicted = false;
 
   /** `value` is the offset of the retained message, or 0 if it is not known. */
   constructor(readonly value: Offset) {}
@@ -98,26 +97,6 @@ export class SharedPayloads {
       payload.references.delete(offset);
       this.#releaseIfUnused(payload);
     }
-  }
-
-  /**
-   * Returns the offsets of the messages that are lost.
-   *
-   * A deleted entry may be a large payload that several messages share. All those messages are then
-   * lost too. No message is reported twice.
-   */
-  evicted(offsets: readonly Offset[]): readonly Offset[] {
-    if (this.#byOffset.size + this.#byReference.size === 0) return offsets;
-    const lost = new Set(offsets.filter((offset) => !this.#byReference.get(offset)?.evicted));
-    for (const offset of offsets) {
-      const payload = this.#byOffset.get(offset);
-      if (payload === undefined) continue;
-      payload.evicted = true;
-      this.#forget(payload);
-      for (const reference of payload.references) lost.add(reference);
-    }
-    this.removed(offsets);
-    return [...lost];
   }
 
   #releaseIfUnused(payload: SharedPayload): void {

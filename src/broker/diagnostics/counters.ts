@@ -122,7 +122,7 @@ export const BROKER_COUNTERS = {
   }),
   deliveriesEvicted: counter({
     metric: "saguin_deliveries_evicted_total",
-    help: "Deliveries whose stored broadcast was evicted because its provider reached max_bytes.",
+    help: "Stored deliveries that absent subscribers lost because their queues filled max_bytes.",
   }),
   sharesHeld: counter({
     metric: "saguin_shares_held_total",

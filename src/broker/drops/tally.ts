@@ -20,9 +20,7 @@ const MOST_NAMED = 10;
 
 const CAUSES = {
   queue_full: "% to a full queue (session_queue_bytes)",
-  // A cache may still have an evicted message when its subscriber gets to it.
-  storage_full: "up to % to full storage (max_bytes)",
-  low_storage: "% to a lack of spare storage (max_bytes)",
+  storage_full: "% to full storage (max_bytes)",
   disk_full: "% to a lack of disk space",
   low_memory: "% to a lack of memory (limits.memory)",
   too_large: "% to a client's Maximum Packet Size",

@@ -106,7 +106,6 @@ export class Restoration {
       const group = this.deps.shares.get(name);
       group?.backlog.restored(isLoan(group));
     }
-    this.context.bursts.room.cutRestored();
   }
 
   #noteExcess(owner: Session | ShareGroup, leftAt: bigint, { timestamp }: Message): void {

@@ -106,7 +106,7 @@ export class UnstoredSessions {
     const record = { ...sessionRecord(session), subscriptions: [] };
     const cursor = this.deps.broadcastLog.end;
     const failure = await failureOfWrite(
-      this.sessions.begin(record, cursor, "connected", [], "free"),
+      this.sessions.begin(record, cursor, "connected", []),
     );
     if (failure !== undefined) return failure;
     session.lifetime.willStored = true;
@@ -139,8 +139,7 @@ export class UnstoredSessions {
     try {
       const found = shares.missing(groups);
       const { cursor } = session.rows!.log;
-      // Evicting would drop acknowledged messages, also those that this session is owed.
-      const room = this.#stopping ? "reserve" : "free";
+      const room = this.#stopping ? "reserve" : undefined;
       await this.sessions.begin(sessionRecord(session), cursor, "departed", found, room);
       this.sessions.flushes?.wrote(session);
       session.lifetime.stored = true;

@@ -1,6 +1,5 @@
 /** The commonest publications, which write one row and need no closure. */
 import {
-  isAtBound,
   isUnwritable,
   type Provider,
   type PublishEntry,
@@ -76,10 +75,7 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
   }
 }
 
-/**
- * A message on an ordinary topic that is stored for persistent sessions and nothing else. If
- * `max_bytes` leaves no space for it, those sessions lose it, and the publish is still accepted.
- */
+/** A message on an ordinary topic that is stored for persistent sessions and nothing else. */
 export class LogRowPublication implements PublishEntry, Backpressure {
   overloaded: Provider | undefined;
   readonly rows: readonly [LogRow];
@@ -134,14 +130,13 @@ export class LogRowPublication implements PublishEntry, Backpressure {
     const { publisher, callback, token, rows: [{ message, offset }] } = this;
     const { broadcastLog } = publisher.destinations;
     if (!this.#isCommitted) broadcastLog.endWrite();
-    if (failure !== undefined && !isAtBound(failure)) {
+    if (failure !== undefined) {
       publisher.failed(message.topic, message.clientId, callback, token, failure, this.home);
       return this.#delivery.refused(offset);
     }
-    const fromMemory = failure && broadcastLog.noRoom(this.#delivery.owed);
     callback.taken?.(message, 0);
     publisher.stored(undefined, message, callback, token);
-    this.#delivery.written(offset, fromMemory);
+    this.#delivery.written(offset);
   }
 }
 

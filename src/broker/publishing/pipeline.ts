@@ -75,6 +75,8 @@ export interface PublishCallback {
   readonly silentAtQos0?: boolean;
   /** Says whether the publisher asks for no durability, if the QoS does not tell. */
   readonly unpromised?: boolean;
+  /** True if the sender is told of no success, whatever the QoS, as in AMQP without confirms. */
+  readonly unconfirmed?: boolean;
   /** True if no subscriber may get the message before it is stored. */
   readonly storesFirst?: true;
   /** Set by a client's own connection, whose publishes may wait to share a commit. */
@@ -131,6 +133,14 @@ export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 
 export function isUnpromised({ qos }: BorrowedMessage, callback: PublishCallback): boolean {
   // The broker forgets a Will, or a change that it has announced, once that is published.
   return callback.unpromised ?? (qos === 0 && !callback.promised && !callback.storesFirst);
+}
+
+/**
+ * Returns true if no sender waits for an acknowledgement, so that a refusal would only cost further
+ * subscribers the message. At `max_bytes`, such a publish goes on without the broadcast log.
+ */
+export function awaitsNoAnswer({ promised, storesFirst, unconfirmed }: PublishCallback): boolean {
+  return promised === true || storesFirst === true || unconfirmed === true;
 }
 
 /** Returns the provider if it is overloaded now. */

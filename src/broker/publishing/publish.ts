@@ -31,6 +31,7 @@ import { GoingAhead } from "./ordinary/going_ahead.ts";
 import {
   type Accepted,
   type AcceptedMessage,
+  awaitsNoAnswer,
   type Backpressure,
   type Destinations,
   homesOf,
@@ -377,7 +378,7 @@ export class Publisher implements Pipeline {
     const { broadcast, broadcast: { order } } = this.destinations;
     if (isPlain && !message.retain && subscribers.length > 0) {
       const audience = broadcast.audience(message, subscribers);
-      if (audience.recipients.length > 0 && order.isOpen) {
+      if (audience.recipients.length > 0 && order.isOpen && !awaitsNoAnswer(callback)) {
         const home = this.#logHome;
         return new LogRowPublication(this, accepted, audience, callback, token, home).submit();
       }

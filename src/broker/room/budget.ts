@@ -5,6 +5,7 @@ import type { Clock } from "../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
+import { cutLargest, largestOf } from "./cutting.ts";
 import type { Loan } from "./loan.ts";
 import type { StorageRoom } from "./storage_room.ts";
 
@@ -35,12 +36,9 @@ const STORED_MESSAGE_BYTES = 70;
 /** Cutting all queues to this part of the largest is cheaper than a search for each message. */
 export const CUT_TO = 15 / 16;
 
-/** From this part of `max_bytes` on, the next writes could evict. */
-const FULL_FROM = 15 / 16;
-
 /**
  * The one budget from which queues and windows borrow with `limits.borrow_queue_room`. It lends only
- * what nobody else needs, and takes it back as memory or storage fills. A message counts once for
+ * what nobody else needs, and takes it back as memory or the disk fills. A message counts once for
  * each borrower, because queues that are equal today may differ tomorrow.
  */
 export class RoomBudget {
@@ -52,8 +50,6 @@ export class RoomBudget {
   windowEntries = 0;
   /** The number of windows that have such entries. */
   largeWindows = 0;
-  /** The queues that have been above their limit ever since the start. */
-  readonly restored = new Set<Loan>();
   readonly #borrowers = new Set<Loan>();
   readonly #memoryLimit: number;
   #storedBytes = 0;
@@ -96,8 +92,8 @@ export class RoomBudget {
   }
 
   /**
-   * The most that stored messages may borrow. Bridges buffer only while storage is less than half full,
-   * so it is what is still free below that half. That is a quarter of an otherwise empty provider.
+   * The most that windows of stored messages may borrow. Full storage cannot take back what is in
+   * flight, so it is what is still free below half of `max_bytes`.
    */
   get storedSize(): number {
     return Math.max(0, -(this.#storage?.beyond(1 / 2) ?? -Infinity));
@@ -110,12 +106,7 @@ export class RoomBudget {
 
   useStorage(storage: StorageRoom): void {
     this.#storage = storage;
-    storage.watch(() => this.#review(), (bytes) => this.cutRestored(bytes));
-  }
-
-  /** True from three quarters of `max_bytes` on, where the buffers of bridges are cut. */
-  get isStorageTight(): boolean {
-    return this.#storage !== undefined && this.#storage.beyond(3 / 4) >= 0;
+    storage.watch(() => this.#review());
   }
 
   /** Returns about how much of the disk of `provider` is borrowed. A shared message is stored once. */
@@ -126,9 +117,8 @@ export class RoomBudget {
   }
 
   /** Returns what is not lent, which is negative if too much is. */
-  left(isStored: boolean): number {
-    const left = Math.max(0, this.size - this.windowBytes) - this.queueBytes;
-    return isStored ? Math.min(left, this.storedSize - this.#storedBytes) : left;
+  get left(): number {
+    return Math.max(0, this.size - this.windowBytes) - this.queueBytes;
   }
 
   /** Call it after `borrower.borrowed` has changed by `bytes`. */
@@ -146,19 +136,20 @@ export class RoomBudget {
    * @param grown what a stored loan has just gained
    */
   makeRoom(grown = 0): void {
-    while (this.queueBytes > 0 && this.left(false) < 0) {
+    while (this.queueBytes > 0 && this.left < 0) {
       recallFromLargest([...this.#borrowers], this.size < MOST_BYTES ? "low_memory" : "queue_full");
     }
     if (this.#storedBytes === 0) return;
+    // From now on, each publish causes a review.
+    this.#storage?.beyond(1);
     const provider = this.#storage?.provider;
     if (grown > 0 && provider?.diskRoom !== undefined) {
       const beyond = this.onDiskOf(provider) - SHARE_OF_DISK * provider.diskRoom.free;
       this.#owedToDisk += Math.max(0, Math.min(grown, beyond));
     }
-    if (this.left(true) >= 0 && this.#owedToDisk <= 0) return;
+    if (this.#owedToDisk <= 0) return;
     const stored = this.#storedLoans;
     const most = this.#storedBytes - this.#owedToDisk;
-    while (this.#storedBytes > this.storedSize) recallFromLargest(stored, "low_storage");
     while (this.#storedBytes > most) recallFromLargest(stored, "disk_full", FREE_AT_ONCE_BYTES);
     this.#owedToDisk = Math.max(this.#storedBytes - most, -FREE_AT_ONCE_BYTES * stored.length);
     if (this.#storage!.freeing >= FREE_AT_ONCE_BYTES) this.#storage!.free();
@@ -168,38 +159,15 @@ export class RoomBudget {
     return [...this.#borrowers].filter(({ isStored }) => isStored);
   }
 
+  /** A disk that is full of anything but queues costs them nothing. */
   #review(): void {
     this.makeRoom();
-    this.cutRestored();
-    const lacking = this.#storedBytes > 0 ? this.#storage!.lackingOnDisk : 0;
-    if (lacking === 0) return;
-    this.#free(lacking, this.#storedLoans, borrowedBy, (loan, to) => loan.recall(to, "disk_full"));
-  }
-
-  /** A provider evicts by age, so the backlogs of absent readers would cost others their messages. */
-  cutRestored(nextWriteBytes = 0): void {
-    if (this.restored.size === 0) return;
-    this.#storage!.changed();
-    const beyond = this.#storage!.beyond(FULL_FROM) + nextWriteBytes;
-    if (beyond <= 0) return;
-    const { back = [], away = [] } = Object.groupBy(this.restored, whereabouts);
-    this.#free(beyond, away, (it) => it.cuttable(back), (it, to) => it.dropTo(to, "low_storage"));
-  }
-
-  /** Cuts those that hold most, until `bytes` become free. A message is free once all have dropped it. */
-  #free(
-    bytes: number,
-    loans: readonly Loan[],
-    held: (loan: Loan) => number,
-    cut: (loan: Loan, most: number) => void,
-  ): void {
     const storage = this.#storage!;
-    const wanted = bytes > storage.freeing ? bytes + FREE_AT_ONCE_BYTES : 0;
-    for (let largest; storage.freeing < wanted && (largest = largestOf(loans, held)) > 0;) {
-      const missing = wanted - storage.freeing;
-      const near = loans.filter((loan) => held(loan) > Math.max(0, largest - missing));
-      for (const loan of near) cut(loan, Math.max(0, Math.floor(largest - missing / near.length)));
-    }
+    const lacking = this.#storedBytes > 0 ? storage.lackingOnDisk : 0;
+    if (lacking === 0 || !storage.isMostlyQueues) return;
+    const wanted = lacking > storage.freeing ? lacking + FREE_AT_ONCE_BYTES : 0;
+    const missing = () => wanted - storage.freeing;
+    cutLargest(this.#storedLoans, borrowedBy, missing, (loan, to) => loan.recall(to, "disk_full"));
     storage.free(true);
   }
 
@@ -242,11 +210,6 @@ export class RoomBudget {
 }
 
 const borrowedBy = ({ borrowed }: Loan) => borrowed;
-const whereabouts = (loan: Loan) => loan.reader.connected ? "back" : "away";
-
-export function largestOf(loans: Iterable<Loan>, held: (loan: Loan) => number): number {
-  return Iterator.from(loans).reduce((most, loan) => Math.max(most, held(loan)), 0);
-}
 
 function recallFromLargest(loans: readonly Loan[], cause: SubscriberLossCause, step = Infinity) {
   const largest = largestOf(loans, borrowedBy);

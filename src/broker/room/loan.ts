@@ -16,9 +16,6 @@ const CHECK_MS = 5_000;
  */
 const RETURN_MS = { least: 30_000, most: 900_000 };
 
-/** Until a queue has gained so much again, only its oldest message is looked for in other queues. */
-const COMPARE_BYTES = 256 * 1024;
-
 /** The part of `PLACE_BYTES` that a `Loan` itself holds. */
 const LOAN_PLACE_BYTES = 32;
 
@@ -46,10 +43,6 @@ export interface BurstReader {
   readonly mayBeReading: boolean;
 }
 
-interface StoredMessages {
-  beginsWithin(other: StoredMessages, bytes: number): boolean;
-}
-
 /** A queue of pending deliveries whose size limit is `limits.session_queue_bytes`. */
 export interface Borrower {
   readonly length: number;
@@ -59,7 +52,7 @@ export interface Borrower {
    */
   readonly excess: number;
   /** Only a queue of stored messages has it. */
-  readonly owed?: StoredMessages;
+  readonly owed?: object;
   /** True if the oldest delivery has QoS 0. Fresh ones are worth more, so no room is borrowed for it. */
   readonly oldestIsExpendable?: boolean;
   /** For queues that share a limit. The `bytes` of borrowed room are negative when it is returned. */
@@ -80,7 +73,6 @@ export interface Borrower {
  *                                               ^  ^
  * start -- it grew while the reader was away ---+  |
  *   +--> restored --- grows, and the reader stays away too long
- *           +-------- evictions are near, reader away ---> drops its oldest
  * ```
  *
  * A queue that may not borrow drops instead. Each state ends when the queue is back within its limit.
@@ -102,9 +94,6 @@ export class Loan {
   /** The value of `reader.progress` when the queue last grew beyond its size limit. */
   #seenAt = -1;
   #onTrust = 0;
-  /** Another queue that was seen to hold all of the excess, and what this one has gained since. */
-  #heldBy: Loan | undefined;
-  #uncompared = Infinity;
   /** The excess at the start, while the queue is restored and may grow. */
   #restoredExcess: number | undefined;
 
@@ -124,6 +113,11 @@ export class Loan {
     const { list, borrowed, bursts: { limits } } = this;
     return list.length * borrowed /
       (limits.sessionQueueBytes + borrowed + Math.max(0, list.excess));
+  }
+
+  /** What the queue borrows, if its reader has stopped reading. */
+  get borrowedByStalled(): number {
+    return this.reader.progress === this.#stoppedAt ? this.borrowed : 0;
   }
 
   get isStored(): boolean {
@@ -151,7 +145,6 @@ export class Loan {
    * @param isLoan true if it passed its limit while the reader was away
    */
   restored(isLoan: boolean): void {
-    this.bursts.room.restored.add(this);
     if (isLoan) this.#borrowAgain();
     const { excess } = this.list;
     if (excess <= this.bursts.limits.burstBytes) this.#restoredExcess = Math.max(0, excess);
@@ -160,14 +153,13 @@ export class Loan {
   /** Lets the budget recall a restored queue's room. A queue far beyond the budget was a burst. */
   #borrowAgain(): void {
     const { list, bursts: { room, limits } } = this;
-    const bytes = Math.floor(Math.min(list.excess, room.mostForOne, room.left(this.isStored)));
+    const bytes = Math.floor(Math.min(list.excess, room.mostForOne, room.left));
     if (bytes > 0 && list.excess - bytes <= limits.sessionQueueBytes) this.#borrow(bytes);
   }
 
   /** Called when a delivery of `bytes` was added to a queue that is above its size limit. */
   added(key: BurstKey, bytes: number): void {
     const { bursts, granted, inBurstBuffer: before, reader: { progress } } = this;
-    this.#uncompared += bytes;
     if (!granted && before === 0) {
       const refusal = this.#refusal;
       return refusal ? this.dropTo(0, refusal) : this.#borrowRest();
@@ -189,25 +181,10 @@ export class Loan {
     bursts.makeRoom();
   }
 
-  /** Returns the excess of a restored queue, unless a cut would free nothing since one of `others` holds it. */
-  cuttable(others: readonly Loan[]): number {
-    const { excess, length, owed } = this.list;
-    if (length <= 1 || excess <= 0) return 0;
-    const bytes = this.#uncompared < COMPARE_BYTES ? 1 : excess;
-    const holds = (it: Loan) => it.reader.connected && owed!.beginsWithin(it.list.owed!, bytes);
-    if (this.#heldBy === undefined || !holds(this.#heldBy)) this.#heldBy = others.find(holds);
-    if (this.#heldBy === undefined) return excess;
-    if (bytes === excess) this.#uncompared = 0;
-    return 0;
-  }
-
   /** Called when the delivery queue has become shorter. */
   taken(): void {
     const { list } = this;
-    if (list.excess + this.borrowed <= 0) {
-      this.bursts.room.restored.delete(this);
-      this.#restoredExcess = undefined;
-    }
+    if (list.excess + this.borrowed <= 0) this.#restoredExcess = undefined;
     while (this.inBurstBuffer > 0) {
       const rest = this.inBurstBuffer - this.#sizes.peek()! - this.overhead;
       if (rest < list.excess && this.#keys.length <= list.length) return;
@@ -244,8 +221,7 @@ export class Loan {
   /** Why the queue may not borrow, or undefined if it may. */
   get #refusal(): SubscriberLossCause | undefined {
     const { list, bursts: { room } } = this;
-    if (room.mostForOne === 0 || list.oldestIsExpendable) return "queue_full";
-    return this.isStored && room.storedSize === 0 ? "low_storage" : undefined;
+    return room.mostForOne === 0 || list.oldestIsExpendable ? "queue_full" : undefined;
   }
 
   /** Borrows room for all that neither the limit nor the burst buffer covers. */

@@ -4,12 +4,16 @@ import { type AppendStore, type Provider, usedBytes } from "../../storage/contra
 export class StorageRoom {
   #used: number | undefined;
   #stopped = false;
+  readonly #listeners: ((bytes: number) => void)[] = [];
 
   constructor(
     readonly provider: Provider,
-    private readonly maxBytes: number | undefined,
+    /** The size at which publishes are refused. */
+    readonly maxBytes: number | undefined,
     readonly log: {
       readonly store: AppendStore;
+      readonly owed: number;
+      readonly dirty: boolean;
       readonly undeletedBytes: number;
       flush(): Promise<void>;
     },
@@ -23,6 +27,16 @@ export class StorageRoom {
       this.#used = usedBytes(statistics) + statistics.waitingBytes;
     }
     return this.#used - share * (this.maxBytes ?? Infinity);
+  }
+
+  /** Estimates the room that the queues of sessions and shared subscriptions take. */
+  get queuedBytes(): number {
+    return this.provider.footprint(this.log.store.bytes(), this.log.owed);
+  }
+
+  /** True if those queues are most of what is stored. */
+  get isMostlyQueues(): boolean {
+    return this.queuedBytes > usedBytes(this.provider.statistics()) / 2;
   }
 
   get lackingOnDisk(): number {
@@ -44,16 +58,22 @@ export class StorageRoom {
     this.#used = undefined;
   }
 
+  /** `listener` runs in the middle of a write, where it may use only a memory provider. */
+  onSubmit(listener: (bytes: number) => void): void {
+    this.#listeners.push(listener);
+    this.provider.onSubmit ??= (bytes) => {
+      for (const each of this.#listeners) each(bytes);
+    };
+  }
+
   /** Calls `review` after publishes have been submitted, if anybody has called `beyond` before. */
-  watch(review: () => void, makeRoomFor: (bytes: number) => void): void {
-    this.provider.onSubmit = (bytes) => {
-      // A write to memory cannot wait for a deletion.
-      if (this.provider.kind === "memory") makeRoomFor(bytes);
+  watch(review: () => void): void {
+    this.onSubmit(() => {
       if (this.#used === undefined) return;
       this.changed();
       // The provider is in the middle of a write, and the review may delete messages.
       queueMicrotask(review);
-    };
+    });
   }
 
   stop(): void {

@@ -13,7 +13,6 @@ const WARN_EVERY_MS = 60_000;
 const warnedAt = new WeakMap<Session, number>();
 
 const SHORTAGE_REMEDIES: ReadonlyMap<string | undefined, string> = new Map([
-  ["low_storage", "raise the provider's max_bytes"],
   ["disk_full", "make room on the disk"],
   ["low_memory", "raise limits.memory"],
 ]);

@@ -2,11 +2,11 @@ import type { Timer } from "../../platform/time/timers.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ShareDropCause } from "../diagnostics/counters.ts";
-import type { EvictedOffsets } from "../drops/evictions.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
 import { EXPIRED_KEPT_MS, type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import type { SubscriberLossCause } from "../drops/tally.ts";
+import type { LogQueue } from "../room/absent_queues.ts";
 import { type Borrower, type BurstReader, Loan } from "../room/loan.ts";
 import type { LogRows } from "../session/log_rows.ts";
 import { Outgoing } from "../session/outgoing.ts";
@@ -29,7 +29,7 @@ export interface DueDelivery {
  * The queue of stored messages that wait for a member of a shared subscription group. Requeued
  * messages are delivered first.
  */
-export class Backlog implements Borrower {
+export class Backlog implements Borrower, LogQueue {
   readonly owed = new OwedList();
   readonly returned = new OwedList();
   readonly position: BacklogPosition;
@@ -133,16 +133,20 @@ export class Backlog implements Borrower {
 
   dropOldest(cause: SubscriberLossCause): void {
     if (this.dropExpired()) return;
-    if (!this.broadcastLog.evictions.isReported(this.#first!.offset)) {
-      this.context.subscriberLosses.ofShare(this.owner, cause);
-    }
+    this.context.subscriberLosses.ofShare(this.owner, cause);
     this.#drop("backlog_full");
     this.owner.overflowed(cause);
   }
 
-  evicted(offsets: EvictedOffsets): void {
-    const messages = this.owed.countOf(offsets) + this.returned.countOf(offsets);
-    this.context.subscriberLosses.ofShare(this.owner, "storage_full", messages);
+  get spareBytes(): number {
+    return this.owner.connected ? this.#loan.borrowedByStalled : this.bytes;
+  }
+
+  yieldOldest(): void {
+    if (this.dropExpired()) return;
+    this.context.subscriberLosses.ofShare(this.owner, "storage_full");
+    this.broadcastLog.yielded(this.owner.name);
+    this.#drop("storage_full");
   }
 
   /**
@@ -155,14 +159,7 @@ export class Backlog implements Borrower {
       if (owed === undefined) return undefined;
       const message = this.#pages.at(owed.offset);
       if (message === undefined) return undefined;
-      if (message === "gone" && this.broadcastLog.wentExpired(owed.offset)) {
-        this.#drop("expired");
-        continue;
-      }
       if (message === "gone") {
-        if (this.broadcastLog.evictions.isUnreported(owed.offset)) {
-          this.context.subscriberLosses.ofShare(this.owner, "storage_full");
-        }
         this.#drop("storage_full");
         continue;
       }

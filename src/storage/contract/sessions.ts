@@ -192,11 +192,8 @@ export interface SessionPage {
   readonly after?: string;
 }
 
-/**
- * Where a new session finds room at `max_bytes`. By default it evicts the oldest broadcasts. With
- * `free` it evicts nothing, and with `reserve` it may first use what is kept for freeing storage.
- */
-export type SessionRoom = "free" | "reserve";
+/** With `reserve`, a new session may use what `max_bytes` keeps for freeing storage. */
+export type SessionRoom = "reserve";
 
 export interface SessionStore {
   /** Those of its provider. */

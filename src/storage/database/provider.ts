@@ -333,6 +333,8 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     return this.deps;
   }
 
+  abstract footprint(bytes: number, records: number): number;
+
   onSubmit: ((bytes: number) => void) | undefined;
 
   submit(entry: PublishEntry): void {

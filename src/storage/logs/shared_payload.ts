@@ -13,8 +13,6 @@
  * No other record has both `groupCopy` and `onlyFor`. The records are ordinary in all other ways,
  * so snapshots, migrations and `max_bytes` need not know them.
  */
-import { BROADCAST_LOG } from "../contract.ts";
-import { IN_BROADCAST_LOG } from "../sessions/in_flight.ts";
 import type { BorrowedMessage, Message, Offset } from "../record.ts";
 
 export function sharedPayloadOf(message: Message): Message {
@@ -46,16 +44,4 @@ export function payloadOffsetOf(message: Message): Offset | undefined {
 
 export function withPayload(reference: Message, payload: Uint8Array): Message {
   return { ...reference, groupCopy: false, payload };
-}
-
-/**
- * Returns an SQL query for the offsets of the shared payloads that in-flight messages refer to.
- * These payloads must not be deleted to make space when storage is full.
- * @param digits the SQL expression that reads the column `payload` as text
- */
-export function payloadsInFlightSql(digits: string): string {
-  return `SELECT coalesce((SELECT CAST(${digits} AS bigint) FROM records r
-      WHERE r.channel = '${BROADCAST_LOG}' AND r."offset" = session_inflight."offset"
-      AND r.group_copy = 1 AND r.only_for <> '' AND r.qos > 0), 0) AS "offset"
-    FROM session_inflight WHERE ${IN_BROADCAST_LOG}`;
 }

@@ -91,7 +91,7 @@ export class MemoryProvider implements Provider {
     this.log = options.log;
     this.#deletedTimes = new MemoryDeletedTimes(options.clock);
     const { maxBytes, reserveBytes } = options;
-    this.#count = new ByteCount(maxBytes, reserveBytes, (bytes) => this.#takeFromLog(bytes));
+    this.#count = new ByteCount(maxBytes, reserveBytes);
     this.#sessions = new MemorySessionStore(
       this.#count,
       options.clock,
@@ -385,13 +385,8 @@ export class MemoryProvider implements Provider {
     queueMicrotask(resume);
   }
 
-  /** Evicts the oldest broadcasts that are not in flight. Returns false if they do not suffice. */
-  #takeFromLog(bytes: number): boolean {
-    const log = this.#appends.get(BROADCAST_LOG);
-    const offsets = log?.oldest(bytes, this.#sessions.inFlight);
-    if (log === undefined || offsets === undefined) return false;
-    log.evict(offsets);
-    return true;
+  footprint(bytes: number): number {
+    return bytes;
   }
 
   async sweepPositions(

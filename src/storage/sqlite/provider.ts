@@ -25,6 +25,7 @@ import type { AddedStores, Failure, WorkerReply } from "../database/requests/mes
 import type { Opened, OpenWriter, WriterRequest } from "./messaging/file_messages.ts";
 import { ReadPool } from "../database/requests/read_pool.ts";
 import { LOW_SPACE_BYTES } from "../../platform/free_space.ts";
+import { roomOfRecords } from "./file/row_room.ts";
 import { DiskRoom } from "./file/disk_room.ts";
 import { availableBeside, SpaceWatch } from "./loop/space_watch.ts";
 import { Threads } from "./loop/threads.ts";
@@ -497,6 +498,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
 
   override statistics(): ProviderStatistics {
     return { ...super.statistics(), failedChecksums: this.#failedChecksums };
+  }
+
+  footprint(bytes: number, records: number): number {
+    return roomOfRecords(bytes, records, this.#pageSize);
   }
 
   get diskRoom(): { free: number; lacking: number } {

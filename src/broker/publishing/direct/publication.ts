@@ -57,10 +57,7 @@ export class DirectPublication implements DeliveryWaiter {
     if (this.#state === "waiting") this.list.storeAll();
   }
 
-  /**
-   * Appends the message to the log, and resolves to the failure that refuses the publish, if any. As on
-   * the stored way, `max_bytes` refuses nothing, and counts the message as lost for its sessions.
-   */
+  /** Appends the message to the log, and resolves to the failure that refuses the publish, if any. */
   storeLate(log: BroadcastLog, home: Provider): Promise<StorageFailure | undefined> {
     this.#state = "late";
     const { message, deliveries } = this;
@@ -70,8 +67,9 @@ export class DirectPublication implements DeliveryWaiter {
       const settled = (failure: StorageFailure | undefined) => {
         log.endWrite();
         if (row.offset > 0) log.recorded(row.offset, message, deliveries, bytes);
-        else if (isAtBound(failure)) log.noRoom(deliveries.filter(({ isOpen }) => isOpen));
-        resolve(isAtBound(failure) ? undefined : failure);
+        // A message that all sessions have acknowledged meanwhile needs no room.
+        const isDelivered = isAtBound(failure) && !deliveries.some(({ isOpen }) => isOpen);
+        resolve(isDelivered ? undefined : failure);
       };
       log.beginWrite();
       home.submit({ rows: [row], bytes, reach: deliveries.length, settled });

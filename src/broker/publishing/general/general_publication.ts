@@ -16,6 +16,7 @@ import type { Release } from "../copies.ts";
 import type { ChannelRow, LogRow } from "../one_row.ts";
 import {
   type Accepted,
+  awaitsNoAnswer,
   type Backpressure,
   isUnpromised,
   type Pipeline,
@@ -33,10 +34,9 @@ import { type ProviderRows, requiredRows } from "./provider_rows.ts";
  * 2. Copies for AMQP queues, SQL tables and bridges.
  * 3. A copy for persistent sessions and shared subscriptions.
  *
- * Writes to the same provider share a transaction. If any write fails, the publish is
- * refused, with one exception. If the configured `max_bytes` limit leaves no space for write 3, the
- * publish is accepted without it, and those subscribers lose the message. A full disk gets no such
- * exception.
+ * Writes to the same provider share a transaction. If any write fails, the publish is refused, with
+ * one exception. If `max_bytes` leaves no space for write 3 of a publish that awaits no answer, such as
+ * a Will, it goes on without it, and those subscribers lose the message.
  */
 export abstract class GeneralPublication implements Backpressure {
   overloaded: Provider | undefined;
@@ -170,11 +170,12 @@ export abstract class GeneralPublication implements Backpressure {
 
   #write(part: ProviderRows, logRow: LogRow | undefined): void {
     const { required, publisher: { values }, message: { topic } } = this;
-    const followed = (logRow !== undefined || values.follows(topic)) &&
+    const mayGoAlone = logRow !== undefined && awaitsNoAnswer(this.callback);
+    const followed = (mayGoAlone || values.follows(topic)) &&
       required !== undefined && part.rows.includes(required);
     const write = followed ? values.begin(topic) : undefined;
     if (logRow !== undefined) {
-      if (write?.awaited !== true) return this.#together(part, logRow, write);
+      if (!mayGoAlone || write?.awaited !== true) return this.#together(part, logRow, write);
       this.#noRoomInLog();
     }
     this.#alone(part, write);
@@ -183,12 +184,16 @@ export abstract class GeneralPublication implements Backpressure {
   #together(part: ProviderRows, logRow: LogRow, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
     this.#enterLog(home, [...rows, logRow], bytes + this.bytes, (failure) => {
-      if (!isAtBound(failure)) return this.#settled(part, write, failure);
+      if (!this.#goesOnWithoutLog(failure)) return this.#settled(part, write, failure);
       // The provider is at `max_bytes`, so retry without the log row.
       this.#noRoomInLog();
       if (write === undefined) this.#retry(part, write, "again");
       else this.publisher.values.noRoom(write, (verdict) => this.#retry(part, write, verdict));
     });
+  }
+
+  #goesOnWithoutLog(failure: StorageFailure | undefined): boolean {
+    return isAtBound(failure) && awaitsNoAnswer(this.callback);
   }
 
   /** Called when `max_bytes` leaves no space for `logRow`. */
@@ -239,7 +244,7 @@ export abstract class GeneralPublication implements Backpressure {
 
   #logAlone(home: Provider, logRow: LogRow): void {
     this.#enterLog(home, [logRow], this.bytes, (failure) => {
-      if (!isAtBound(failure)) return this.#done(failure, home);
+      if (!this.#goesOnWithoutLog(failure)) return this.#done(failure, home);
       this.#noRoomInLog();
       this.#done(undefined);
     });

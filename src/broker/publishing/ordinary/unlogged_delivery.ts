@@ -1,5 +1,5 @@
 import type { Offset } from "../../../storage/record.ts";
-import type { MemoryRecipient, Recipient } from "../../broadcast/log.ts";
+import type { Recipient } from "../../broadcast/log.ts";
 import type { LogReader } from "../../broadcast/log_reader.ts";
 import type { Owed } from "../../broadcast/owed.ts";
 import type { SubscriptionGrant } from "../../session/filters.ts";
@@ -65,11 +65,6 @@ export abstract class UnloggedDelivery implements Tracker, Recipient {
   owe(owed: Owed): void {
     if (this.entry === undefined) this.reader.pass(owed);
     else this.rows.log.adopt(this.entry, owed.offset);
-  }
-
-  /** A session that falls back on memory loses nothing, since its window has the message. */
-  get fromMemory(): MemoryRecipient | undefined {
-    return this.reader.fromMemory;
   }
 
   lost(): void {

@@ -456,15 +456,7 @@ export interface Sizes {
   readonly logFrames: number;
 }
 
-export interface Eviction {
-  /**
-   * The offsets of the broadcasts that the database deleted to make space. Absent if it deleted
-   * none.
-   */
-  readonly evicted?: readonly Offset[];
-}
-
-export interface PublishAnswer extends Eviction {
+export interface PublishAnswer {
   /**
    * The offset assigned to each write of the batch, or 0 for a write that adds no message to a
    * channel. It is absent if the transaction failed.
@@ -485,7 +477,7 @@ export interface PublishAnswer extends Eviction {
 
 export type OperationOutcome = { readonly value: unknown } | { readonly failure: Failure };
 
-export interface WriteAnswer extends Eviction {
+export interface WriteAnswer {
   /**
    * The results of the writes that ran, in order. If the transaction ended early, the remaining
    * writes have no result.

@@ -38,10 +38,6 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   /** Nobody searches the broker's own logs by time. */
   readonly #keepsTimes = !isOwnStore(this.channel);
 
-  onEviction(listener: (offsets: readonly Offset[]) => void): void {
-    this.state.evicted = listener;
-  }
-
   async readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor> {
     const { state } = this;
     // Answer from the cached counters if possible, so that a caught-up consumer causes no database

@@ -1,7 +1,7 @@
 import { RETAINED, type StoreKind } from "../../contract.ts";
 import { TopicPrefixes } from "../../index/topic_prefixes.ts";
 import type { Offset } from "../../record.ts";
-import { COUNTERS, type Eviction, type StoreCounters } from "../requests/messages.ts";
+import { COUNTERS, type StoreCounters } from "../requests/messages.ts";
 import type { StoreEnds } from "./store_ends.ts";
 
 /**
@@ -24,7 +24,6 @@ export class ChannelState {
    * The callback that receives the offsets of messages deleted to make space in a full database.
    * Only the broadcast log has one.
    */
-  evicted: ((offsets: readonly Offset[]) => void) | undefined;
   /** Only the retained store has it. A topic is added before its row waits or is written. */
   readonly prefixes: TopicPrefixes | undefined;
   /** Some topics that were found to have a retained message. Its removal takes a topic out. */
@@ -39,10 +38,6 @@ export class ChannelState {
   hasRoomFor(size: number): boolean {
     return this.maxBytes === undefined || this.bytes + this.formingBytes + size <= this.maxBytes;
   }
-}
-
-export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
-  if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }
 }
 
 /** Call it once the provider's `flushes` know of the commit. */

@@ -8,12 +8,7 @@ import {
   type StorageFailure,
   StorageUnavailable,
 } from "../../contract.ts";
-import {
-  applyCounters,
-  type ChannelState,
-  reportCommit,
-  reportEviction,
-} from "../stores/channel_state.ts";
+import { applyCounters, type ChannelState, reportCommit } from "../stores/channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { DeferredEntries } from "./deferred_entries.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
@@ -539,7 +534,6 @@ export class WriteQueue {
     }
     const { failure, counters, sizes } = answer;
     applyCounters(this.options.states, counters);
-    reportEviction(this.options.states, answer);
     group.endNotes(answer);
     if (answer.lockedTable !== undefined) {
       this.lockWaits.locked(answer.lockedTable, failure!);
@@ -663,7 +657,6 @@ export class WriteQueue {
       }
       const { outcomes, counters, sizes } = answer;
       applyCounters(this.options.states, counters);
-      reportEviction(this.options.states, answer);
       if (outcomes.some((outcome) => "value" in outcome)) this.#committed(sizes, 0);
       reportCommit(this.options.states, counters);
       const failed = outcomes.find((outcome) => "failure" in outcome && !outcome.failure.decided);

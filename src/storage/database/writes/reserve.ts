@@ -86,15 +86,6 @@ export function withoutExtras(writes: readonly Write[]): Write[] | undefined {
   return isNotedDeletion(write) ? [{ ...write, noted: undefined }] : undefined;
 }
 
-/** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
-export function mayEvict(write: Write): boolean {
-  if (write.op === "savePosition") {
-    return stopNumberOf(write.position) === undefined && !hasLongProgress(write.position);
-  }
-  if (isNotedDeletion(write) || write.op === "probe") return false;
-  return write.op !== "beginSession" || write.room !== "free";
-}
-
 /** The reserved disk space is set aside so that data can still be deleted when the disk is full. */
 export type ReserveShare = "none" | "half" | "all";
 

@@ -28,7 +28,6 @@ import {
   recordSize,
   type StoredRecord,
 } from "../../record.ts";
-import { isSharedPayload, payloadOffsetOf } from "../../logs/shared_payload.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
 import type { ChannelSnapshot } from "../state.ts";
@@ -55,7 +54,6 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly #isLog = this.channel === BROADCAST_LOG;
   /** The offset of the first record that was stored since the broker started. */
   #firstNew: Offset = 0;
-  #evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
   constructor(channel: string, count: ByteCount, private readonly deleted: MemoryDeletedTimes) {
     super(channel, count);
@@ -286,40 +284,6 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     }
     if (removed > 0) this.#gone(removed, freed, times);
     return { removed, freed };
-  }
-
-  onEviction(listener: (offsets: readonly Offset[]) => void): void {
-    this.#evicted = listener;
-  }
-
-  evict(offsets: readonly Offset[]): void {
-    this.take(offsets);
-    this.#evicted?.(offsets);
-  }
-
-  /**
-   * Returns the oldest offsets whose deletion frees `bytes`, or undefined if they do not suffice.
-   * In-flight messages and the shared payloads that they refer to are never chosen.
-   */
-  oldest(bytes: number, inFlight: ReadonlySetLike<Offset>): readonly Offset[] | undefined {
-    const offsets: Offset[] = [];
-    let found = 0;
-    this.#walk(0, (record) => {
-      if (inFlight.has(record.offset)) return true;
-      if (isSharedPayload(record.message) && this.#isNamedBy(inFlight, record.offset)) return true;
-      offsets.push(record.offset);
-      found += this.growth(record.message, recordSize(record.message));
-      return found < bytes;
-    });
-    return found < bytes ? undefined : offsets;
-  }
-
-  /** Returns true if a record in `offsets` refers to the shared payload at offset `payload`. */
-  #isNamedBy(offsets: ReadonlySetLike<Offset>, payload: Offset): boolean {
-    return Iterator.from(offsets.keys()).some((offset) => {
-      const record = this.#records.get(offset);
-      return record !== undefined && payloadOffsetOf(record.message) === payload;
-    });
   }
 
   /** Decodes all records, because the packed form allows removal only from the front. */

@@ -8,14 +8,10 @@ export class ByteCount {
   #used = 0;
   #overhead = 0;
 
-  /**
-   * An undefined `maxBytes` means no limit. Ordinary publishes may not use `reserveBytes` of it.
-   * `makeRoom` frees at least `bytes` when a write does not fit, or returns false.
-   */
+  /** An undefined `maxBytes` means no limit. Ordinary publishes may not use `reserveBytes` of it. */
   constructor(
     readonly maxBytes: number | undefined,
     readonly reserveBytes: number,
-    private readonly makeRoom: (bytes: number) => boolean,
   ) {}
 
   get used(): number {
@@ -41,18 +37,8 @@ export class ByteCount {
   charge(bytes: number, freed = 0, ofReserve = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {
       const ceiling = this.maxBytes + (freed > 0 ? freed : ofReserve - this.reserveBytes);
-      if (bytes > ceiling) return false;
-      const missing = this.#used + bytes - ceiling;
-      if (missing > 0 && !this.makeRoom(missing)) return false;
+      if (this.#used + bytes > ceiling) return false;
     }
-    this.#used += bytes;
-    return true;
-  }
-
-  /** Like `charge`, but it makes no room. */
-  chargeIfFree(bytes: number, usesReserve: boolean): boolean {
-    const ceiling = (this.maxBytes ?? Infinity) - (usesReserve ? 0 : this.reserveBytes);
-    if (bytes > 0 && this.#used + bytes > ceiling) return false;
     this.#used += bytes;
     return true;
   }

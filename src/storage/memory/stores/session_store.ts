@@ -47,8 +47,6 @@ export class MemorySessionStore implements SessionStore {
   #groups = new Map<string, StoredGroup>();
   /** The number of persistent sessions that subscribe to each `$share/` filter. */
   #members = new Map<string, number>();
-  /** How many sessions have each offset in flight. Such messages must not be evicted. */
-  #inFlightCounts = new Map<Offset, number>();
 
   /**
    * `logNext` returns the end of the broadcast log. Higher offsets are rejected, because a snapshot
@@ -59,11 +57,6 @@ export class MemorySessionStore implements SessionStore {
     private readonly clock: Clock,
     private readonly logNext: () => Offset,
   ) {}
-
-  /** The offsets in flight from the broadcast log. Messages from channels are not included. */
-  get inFlight(): ReadonlySetLike<Offset> {
-    return this.#inFlightCounts;
-  }
 
   bytes(): number {
     let bytes = 0;
@@ -198,16 +191,8 @@ export class MemorySessionStore implements SessionStore {
     ) {
       return refused(`the window of session ${change.clientId} is full`);
     }
-    for (const packetId of freed) {
-      this.#uncountInFlight(session.inFlight.get(packetId)!);
-      session.inFlight.delete(packetId);
-    }
-    for (const entry of change.put) {
-      const replaced = session.inFlight.get(entry.packetId);
-      if (replaced !== undefined) this.#uncountInFlight(replaced);
-      session.inFlight.set(entry.packetId, entry);
-      this.#countInFlight(entry);
-    }
+    for (const packetId of freed) session.inFlight.delete(packetId);
+    for (const entry of change.put) session.inFlight.set(entry.packetId, entry);
     if (change.cursor !== undefined) {
       session.cursor = change.cursor;
       session.acknowledgedRanges = change.acknowledgedRanges;
@@ -249,11 +234,7 @@ export class MemorySessionStore implements SessionStore {
   restore(sessions: readonly SessionImage[], groups: readonly GroupImage[]): void {
     for (const { record, cursor, acknowledgedRanges, inFlight } of sessions) {
       const bytes = sessionCharge(record);
-      const byId = new Map<number, InFlight>();
-      for (const entry of inFlight) {
-        byId.set(entry.packetId, entry);
-        this.#countInFlight(entry);
-      }
+      const byId = new Map(inFlight.map((entry) => [entry.packetId, entry]));
       this.#keep({ record, bytes, cursor, acknowledgedRanges, inFlight: byId });
       this.count.adjust(bytes);
     }
@@ -261,8 +242,8 @@ export class MemorySessionStore implements SessionStore {
   }
 
   #charge(bytes: number, room?: SessionRoom): Promise<void> | undefined {
-    if (room !== undefined && this.count.chargeIfFree(bytes, room === "reserve")) return undefined;
-    if (room !== "free" && this.count.charge(bytes)) return undefined;
+    const { count } = this;
+    if (count.charge(bytes, 0, room === "reserve" ? count.reserveBytes : 0)) return undefined;
     return Promise.reject(new StorageFailure("full", "the session provider is full"));
   }
 
@@ -274,7 +255,6 @@ export class MemorySessionStore implements SessionStore {
   #forget(session: StoredSession): void {
     this.#sessions.delete(session.record.clientId);
     this.#countMembers(recordOf(session), -1);
-    for (const entry of session.inFlight.values()) this.#uncountInFlight(entry);
   }
 
   #found(group: GroupImage): void {
@@ -297,18 +277,6 @@ export class MemorySessionStore implements SessionStore {
     for (const { filter } of record.subscriptions) {
       if (filter.startsWith("$share/") && !this.#members.has(filter)) this.#groups.delete(filter);
     }
-  }
-
-  #countInFlight({ offset, channel }: InFlight): void {
-    if (channel !== undefined) return;
-    this.#inFlightCounts.set(offset, (this.#inFlightCounts.get(offset) ?? 0) + 1);
-  }
-
-  #uncountInFlight({ offset, channel }: InFlight): void {
-    if (channel !== undefined) return;
-    const windows = this.#inFlightCounts.get(offset) ?? 0;
-    if (windows > 1) this.#inFlightCounts.set(offset, windows - 1);
-    else this.#inFlightCounts.delete(offset);
   }
 }
 

@@ -15,6 +15,9 @@ import { demand, Raised, rowsOf, type Runner, type Statement } from "../client/s
  */
 const ROW_BYTES = 96;
 
+/** What a record counts beyond its size. Its channel and its client id are counted too. */
+export const RECORD_BYTES = ROW_BYTES + 24;
+
 /**
  * The name of a PostgreSQL session setting that is `on` only for the broker's write connection.
  * Triggers use it to tell the broker's writes from those of other users.

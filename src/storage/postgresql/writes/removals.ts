@@ -5,8 +5,6 @@
  * rows, which remain until the next vacuum.
  */
 import { TABLE_OF_KIND } from "../../database/columns/message_fields.ts";
-import { payloadsInFlightSql } from "../../logs/shared_payload.ts";
-import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../logs/erased.ts";
 import { ofChannel, updateChannel } from "../bookkeeping/generations.ts";
 import type { ChannelState } from "../../database/stores/channel_state.ts";
@@ -121,27 +119,5 @@ export function trim(
       below,
     ),
     value: ([[[removed, freed]]]) => ({ removed, freed, more: removed === TRIM_ROWS }),
-  };
-}
-
-/**
- * Returns the statements that free `bytes` in full storage, by deleting the oldest messages that
- * wait for persistent sessions. Messages in flight to a client are kept. The result is the offsets
- * of the deleted messages.
- */
-export function makeRoom(log: ChannelState, bytes: number): Plan {
-  const spare = oldest(
-    `"offset" NOT IN (SELECT "offset" FROM session_inflight WHERE ${IN_BROADCAST_LOG}
-      UNION ALL ${payloadsInFlightSql("encode(payload, 'escape')")})`,
-  );
-  const condition = `ctid = ANY(ARRAY(SELECT place FROM ${spare} WHERE earlier < $2))`;
-  const { statements, stores } = removal(log, condition, bytes);
-  return {
-    statements: [
-      [`SELECT "offset" FROM records WHERE ${condition}`, log.channel, bytes],
-      ...statements,
-    ],
-    stores,
-    value: ([rows]) => rows.flat(),
   };
 }

@@ -127,8 +127,8 @@ export class Mailbox {
   }
 
   /** Returns false if the reply cannot be passed that way. */
-  #write({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
-    if (offsets === undefined || failures !== undefined || evicted !== undefined) return false;
+  #write({ offsets, failures, counters, sizes }: PublishAnswer): boolean {
+    if (offsets === undefined || failures !== undefined) return false;
     const numbers = this.#numbers;
     if (SIZE_NUMBERS + offsets.length + counters.length > numbers.length) return false;
     numbers[0] = sizes?.pages ?? NO_SIZES;

@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { alertsShareOf, BROADCAST_LOG } from "../../../contract.ts";
+import { alertsShareOf } from "../../../contract.ts";
 import { AmqpRows } from "./amqp_rows.ts";
 import { AMQP_TABLES } from "../schema/amqp_schema.ts";
 import {
@@ -24,7 +24,6 @@ import {
   type PackedPublishes,
   type PublishAnswer,
   type Read,
-  RowKind,
   type Sizes,
   type WorkerReply,
   type Write,
@@ -34,7 +33,6 @@ import {
 import type { Opened, OpenWriter, Say, WriterRequest } from "../../messaging/file_messages.ts";
 import { IngestRows } from "../../tables/rows.ts";
 import { createIngestTables, incompleteTables } from "../../tables/schema.ts";
-import { LogRoom } from "../space/log_room.ts";
 import { SizeMeter } from "../space/size_meter.ts";
 import {
   addStores,
@@ -54,14 +52,12 @@ import { DamageAtStart } from "../connection/start_check.ts";
 import { openPart } from "../schema/upgrade.ts";
 import {
   diskReserveShare,
-  mayEvict,
   mayUseReserve,
   type ReserveShare,
   rowMayUseReserve,
   rowUsesAlertsShare,
   withoutExtras,
 } from "../../../database/writes/reserve.ts";
-import { LIMIT_NOTES } from "../../../notes/rows.ts";
 import { summingNotes } from "../../checksums/notes.ts";
 import { errorText } from "../../../../platform/log/log.ts";
 import { Writes } from "./writes.ts";
@@ -84,12 +80,6 @@ const LONGEST_SESSION_TURN_MS = 5;
  * update. All those commits would delay publishes even more.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
-
-/**
- * How many bytes to free when the database is too full for a write other than a publish. The space
- * is freed by deleting old broadcasts. Such writes are small, so a fixed amount is enough.
- */
-const ROOM_FOR_WRITES = 64 * 1024;
 
 /**
  * How long a restart of the write-ahead log waits for a reader in another program. All writes are
@@ -121,11 +111,6 @@ const STARVED = new Error("the disk has no room for a checkpoint");
 interface WriteFault {
   readonly failure: Failure;
   /**
-   * True if the transaction failed because the database reached its size limit, `max_bytes`. The
-   * oldest broadcasts may then be deleted to make space.
-   */
-  readonly atBound: boolean;
-  /**
    * True if the transaction may have failed because the disk is out of space. False for all other
    * errors, including reaching `max_page_count`, which SQLite also reports as "full".
    */
@@ -149,13 +134,10 @@ export class SqliteWriter {
   #writes!: Writes;
   #reads!: SqliteReads;
   #publishWaits!: Int32Array;
-  #logRoom!: LogRoom;
   #disk!: DiskSpace;
   #alertsShare!: AlertsShare;
   #sizes!: SizeMeter;
   #pageSize = 0;
-  /** The offsets of the broadcasts that the current request has deleted to make space. */
-  #evicted: number[] = [];
   /** True from a transaction in which a read has failed until the end of its repetition. */
   #repeatsRead = false;
 
@@ -170,9 +152,9 @@ export class SqliteWriter {
     this.#repeatsRead = false;
     switch (request.ask) {
       case "publish":
-        return this.#withEvicted(this.#publish(request));
+        return this.#publish(request);
       case "write":
-        return this.#withEvicted(this.#write(request));
+        return this.#write(request);
       case "read":
         return this.#attemptTwice(() => this.#read(request.read));
       case "resetLog":
@@ -205,10 +187,6 @@ export class SqliteWriter {
       default:
         throw new Error(`unknown request ${JSON.stringify(request)}`);
     }
-  }
-
-  #withEvicted<T extends PublishAnswer | WriteAnswer>(answer: T): T {
-    return this.#evicted.length === 0 ? answer : { ...answer, evicted: this.#evicted.splice(0) };
   }
 
   #read(read: Read): unknown {
@@ -296,7 +274,6 @@ export class SqliteWriter {
     );
     this.#disk.start(request.lowSpace === true);
     this.#writes = new Writes(database, channels, this.#rows);
-    this.#logRoom = new LogRoom(database, channels);
     this.#reads = new SqliteReads(database, request.stores.map((store) => store.channel));
     if (request.dropsIgnoredCommits) dropIgnoredCommits(database, request.filePath);
     this.#publishWaits = new Int32Array(request.publishWaits);
@@ -325,7 +302,7 @@ export class SqliteWriter {
     const rows = new Unpacker(pack);
     const touched = new Set<StoredChannel>();
     const bytes = pack.buffer.byteLength + pack.text.length;
-    for (let room = pack.buffer.byteLength, attempts = 0;; room *= 2) {
+    for (let attempts = 0;;) {
       const offsets = new Float64Array(rows.rows);
       rows.rewind();
       try {
@@ -343,21 +320,11 @@ export class SqliteWriter {
       } catch (error) {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
-        if (fault.atBound && this.#mayEvict(rows) && this.#makeRoom(room, touched)) continue;
         if (this.#recovers(fault, "none", attempts++)) continue;
         if (cannotWrite(error) && !isFull(error)) return { failure, counters: countersOf(touched) };
         return this.#publishApart(pack, failure, touched);
       }
     }
-  }
-
-  /** The notes that delay deletions must delete nothing themselves. They use the reserve instead. */
-  #mayEvict(rows: Unpacker): boolean {
-    for (rows.rewind(); rows.next();) {
-      const isNote = (rows.kind & ~FIRST_OF_ENTRY) === RowKind.Set;
-      if (!isNote || this.#channels.at(rows.tag).name !== LIMIT_NOTES) return true;
-    }
-    return false;
   }
 
   /**
@@ -429,27 +396,6 @@ export class SqliteWriter {
     return { offsets, failures, counters: countersOf(touched) };
   }
 
-  /**
-   * Makes space in a database at its size limit, by deleting the oldest broadcasts. Returns false
-   * if no message could be deleted.
-   */
-  #makeRoom(bytes: number, touched: Set<StoredChannel>, attempts = 0): boolean {
-    const log = this.#channels.named(BROADCAST_LOG);
-    try {
-      const offsets = this.#logRoom.candidates(bytes);
-      if (log === undefined || offsets.length === 0) return false;
-      this.#transactions.begin();
-      this.#writes.removeRecords(log, offsets);
-      this.#commit(touched);
-      this.#evicted = this.#evicted.concat(offsets);
-      return true;
-    } catch (error) {
-      // If the eviction keeps failing, the write that needed the space reports its own error.
-      return this.#recovers(this.#fail(error), "all", attempts) &&
-        this.#makeRoom(bytes, touched, attempts + 1);
-    }
-  }
-
   #commit(touched: Set<StoredChannel>, bytes = 0): void {
     this.#channels.write(this.#repeatsRead);
     this.#transactions.commit();
@@ -461,9 +407,8 @@ export class SqliteWriter {
   /**
    * Rolls back a failed transaction and returns the cause of the failure.
    *
-   * SQLite reports a full disk and a database at its size limit with the same error. If this method
-   * reports the size limit, the broker deletes old messages to make room. A wrong guess would lose
-   * messages needlessly, so in doubt the method reports a full disk.
+   * SQLite reports a full disk and a database at its size limit with the same error. In doubt, this
+   * method reports a full disk.
    * @param bytes the size of the batch of publishes, or Infinity for other writes
    */
   #fail(error: unknown, bytes = Infinity): WriteFault {
@@ -475,15 +420,15 @@ export class SqliteWriter {
     if (!isFull(error) && error !== STARVED) {
       const passed = error === INDEX_GIVEN_UP || this.#repeatsRead;
       const failure = failureOf(withTakenOffsetAsDamage(error), this.#filePath);
-      return { failure, atBound: false, noSpace: false, passed };
+      return { failure, noSpace: false, passed };
     }
     const noSpace = committing || cannotGrowLogIndex(error) ||
       bytes >= CACHED_BYTES && this.#disk.exhausted;
     if (!noSpace && error !== STARVED && this.#couldReach(boundInForce, bytes)) {
-      return { failure: failureOf(error, this.#filePath), atBound: true, noSpace };
+      return { failure: failureOf(error, this.#filePath), noSpace };
     }
     const text = `storage ${this.#filePath}: no room left on the disk`;
-    return { failure: { kind: "full", text, diskFull: true }, atBound: false, noSpace };
+    return { failure: { kind: "full", text, diskFull: true }, noSpace };
   }
 
   /**
@@ -514,7 +459,7 @@ export class SqliteWriter {
 
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
-    const outcomes = this.#together(writes, yields, true, touched);
+    const outcomes = this.#together(writes, yields, touched);
     return { outcomes, counters: countersOf(touched), sizes: this.#sizes.ifDue() };
   }
 
@@ -523,13 +468,10 @@ export class SqliteWriter {
    * the writes are retried in halves until the failing write is found.
    * @param yields true to commit early if the transaction runs too long. Outcomes are then returned
    *   only for the writes that ran.
-   * @param first true on the first attempt. Only that attempt is allowed to delete old messages to
-   *   make space.
    */
   #together(
     writes: readonly Write[],
     yields: boolean,
-    first: boolean,
     touched: Set<StoredChannel>,
     attempts = 0,
   ): OperationOutcome[] {
@@ -539,7 +481,7 @@ export class SqliteWriter {
     } catch (error) {
       // No single write is at fault: another program holds the lock, or the file cannot be written.
       const fault = this.#fail(error);
-      return fault.passed ? this.#together(writes, yields, first, touched, attempts) : all(fault);
+      return fault.passed ? this.#together(writes, yields, touched, attempts) : all(fault);
     }
     const outcomes: OperationOutcome[] = [];
     const began = yields ? this.now() : 0;
@@ -552,18 +494,14 @@ export class SqliteWriter {
       return outcomes;
     } catch (error) {
       const fault = this.#fail(error);
-      const evicts = first && fault.atBound && writes.every(mayEvict);
-      if (evicts && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
-        return this.#together(writes, false, false, touched);
-      }
       // Halves need less space, so the reserve is used only for a write that fails alone.
       const share = writes.length === 1 ? diskReserveShare(writes[0]) : "none";
       if (this.#recovers(fault, share, attempts)) {
-        return this.#together(writes, false, first, touched, attempts + 1);
+        return this.#together(writes, false, touched, attempts + 1);
       }
       const bare = (isFull(error) || isDamaged(error) || isFailedRead(error)) &&
         withoutExtras(writes);
-      if (bare) return this.#together(bare, false, first, touched);
+      if (bare) return this.#together(bare, false, touched);
       if (writes.length === 1) {
         const [write] = writes;
         const removes = write.op === "trimRecords" || write.op === "removeRecords";
@@ -571,10 +509,8 @@ export class SqliteWriter {
         return [this.#attempt(() => this.#removeBesideDamage(write, touched))];
       }
       const half = writes.length >> 1;
-      // The writes that may evict get their turn once they are apart from the others.
-      const isFirstOfHalves = first && fault.atBound && !evicts;
       return [writes.slice(0, half), writes.slice(half)]
-        .flatMap((some) => this.#together(some, false, isFirstOfHalves, touched));
+        .flatMap((some) => this.#together(some, false, touched));
     }
   }
 
