@@ -151,6 +151,7 @@ export abstract class BridgeBase {
     this.#uncount?.();
     this.retry.reset();
     while (this.awaitsAnswer && clock.monotonic() < deadline) await this.moment();
+    this.withdrawUnstored("the bridge stopped");
     await this.end();
     await endsWithin(this.deps.losses.save(), GOODBYE_MS, timers);
     await this.outbox.parking.budget.save();
@@ -185,6 +186,11 @@ export abstract class BridgeBase {
     void this.outbox.parking.budget.save();
     for (const { sources } of this.rules) for (const source of sources) source.tick();
     this.deps.losses.tick();
+  }
+
+  /** Refuses the publishes that wait for the peer because their buffer could not store them. */
+  protected withdrawUnstored(why: string): void {
+    for (const { bypass } of this.rules) bypass?.withdraw(why);
   }
 
   /** Returns how long the previous state lasted, in milliseconds. */

@@ -270,6 +270,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   #lost(loss: ConnectionLoss): void {
     const carried = this.deps.sent + this.deps.received > this.#carriedBefore;
     const upMs = this.change(false);
+    this.withdrawUnstored("the link ended");
     this.inbox.lost();
     this.subscriptions.lost();
     this.healer.lost();

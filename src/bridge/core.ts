@@ -4,8 +4,8 @@ import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
 import type { AppliedLimits } from "../broker/deletions/applied_limits.ts";
 import type { Peers } from "../broker/peers/peers.ts";
-import type { OptionalSpace } from "../broker/publishing/optional_space.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
+import type { FullStorage } from "../broker/room/full_storage.ts";
 import type { Routes } from "../broker/routes.ts";
 import type { LatestStore, Provider } from "../storage/contract.ts";
 
@@ -21,5 +21,5 @@ export interface BridgeCore {
   readonly retention: { readonly limits: AppliedLimits };
   readonly peers: Peers;
   readonly system: SystemTopics;
-  readonly optionalSpace: OptionalSpace;
+  readonly fullStorage: FullStorage;
 }

@@ -39,6 +39,11 @@ export const RETIRED_KEYS: readonly RetiredKey[] = [
     accepted: ["true"],
     now: "tables also store what AMQP clients publish on their topics",
   },
+  {
+    path: "bridges.*.strict_sparkplug_order",
+    accepted: ["true"],
+    now: "a bridge always keeps the order of Sparkplug messages across their topics",
+  },
   // `true` asked for servers with version 1 certificates, and `false` for the proof of their keys.
   ...["bridges.*", "broker.auth.http", "broker.auth.jwt", "broker.storage.providers.*"].map((
     section,

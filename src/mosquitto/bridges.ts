@@ -132,19 +132,11 @@ function translate(section: Section, broker: Section, name: string, move: Mosqui
     session_expiry: forgets ? undefined : seconds(expiry) ?? SESSION_EXPIRY,
     receive_maximum: section.bound("bridge_receive_maximum", 65_535),
     inflight_per_topic: inflightMessages(broker) ?? 65_535,
-    // mosquitto has one queue for a bridge, so it kept a node's order across its topics.
-    strict_sparkplug_order: topics.some(maySendSparkplug) || undefined,
     send_existing_values: true,
     send_retain: sendRetain,
     ...notifications(section, move),
     topics,
   };
-}
-
-/** The bridge keeps the order of a topic that is a Sparkplug one here or at the peer. */
-function maySendSparkplug({ direction, filter, topic }: BridgeTopicRule): boolean {
-  return direction !== "in" &&
-    [filter, new TopicMapping(filter, topic).image].some((each) => intersects(each, "spBv1.0/+/#"));
 }
 
 function linkOf(section: Section, name: string, move: MosquittoImport) {

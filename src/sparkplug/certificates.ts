@@ -76,7 +76,8 @@ export class Certificates implements CertificateKeeper {
   #sharesCommit({ channel, copies }: Accepted, release: Release | undefined): boolean {
     const { home } = this.#writes;
     const needed = copies.filter(({ rows, unstored }) => rows.length > 0 && !unstored);
-    return home.kind !== "memory" &&
+    // A birth that is tried again alone would reach a bridge's bypass behind the data that follow it.
+    return home.kind !== "memory" && !copies.some(({ bypass }) => bypass) &&
       [channel, release, ...needed].every((part) => part === undefined || part.provider === home);
   }
 

@@ -89,7 +89,7 @@ Deno.test("D18.20 a deletion is recorded when storage is more than half full", a
   assert.deepEqual((await peer.got("publish", 3)).slice(2).map(lineOf), ["kept/badge="]);
 });
 
-Deno.test("a new value does not overtake an outage buffer that has filled its half", async () => {
+Deno.test("a new value does not overtake an outage buffer that fills more than half of the storage", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   peer.connack = { properties: { receiveMaximum: 1 } };
@@ -134,7 +134,8 @@ Deno.test("the outage buffer takes the first message after a full disk has room 
   };
   disk.fill();
   await until("a refusal", async () => !await stored());
-  await published(client, "alarms/unbuffered", payload);
+  await client.publish({ topic: "alarms/refused", payload, qos: 1, packetId: 2 });
+  assert.equal((await client.expect("puback")).reasonCode, 0x97);
   disk.empty();
   await until("room", stored);
   await published(client, "alarms/fire", "hall 2");

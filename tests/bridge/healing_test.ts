@@ -231,7 +231,7 @@ Deno.test("a bridge forwards the channels that a reload adds, and keeps its outa
   assert.deepEqual(await storedAt(site, "state"), ["state/b=1"]);
 });
 
-Deno.test("the default outage buffer never makes the broker refuse a publish", async () => {
+Deno.test("the default outage buffer yields at max_bytes, and makes the broker refuse no publish", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   await using site = await BridgeSite.start({
@@ -244,9 +244,9 @@ Deno.test("the default outage buffer never makes the broker refuse a publish", a
   using client = await WireClient.connected(site.port, { clientId: "plant" });
   for (let n = 0; n < 60; n++) await published(client, `plain/${n}`, "x".repeat(100_000));
   await published(client, "log/a", "x".repeat(100_000));
-  const { lag_records, unsent } = await site.bridge(() => true);
-  assert.ok(lag_records > 10);
-  assert.equal(lag_records + unsent.broadcast_refused, 60);
+  peer.open = true;
+  const { sent, unsent } = await site.bridge((each) => each.sent + each.unsent.keep_full === 60);
+  assert.ok(sent > 30 && unsent.keep_full > 0, `${sent}`);
 });
 
 Deno.test("the default outage buffer uses freed space again, and leaves room for channels", async () => {

@@ -184,7 +184,6 @@ Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplu
     bridges: {
       up: to(peer, EVERYTHING, {
         inflight_per_topic: 1,
-        strict_sparkplug_order: true,
         keep_alive: "1h",
         publish_timeout: "1h",
       }),

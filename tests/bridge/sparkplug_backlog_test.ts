@@ -50,7 +50,7 @@ Deno.test("D18.50 a saguin centre passes a Sparkplug backlog on in order, in few
   const login = { user: "north", password_file: `${place.directory}/secret` };
   Deno.writeTextFileSync(login.password_file, SECRET);
   const rules = [rule("out", "spBv1.0/#", { keep: "1MiB" })];
-  const limit = { inflight_per_topic: 100, strict_sparkplug_order: true };
+  const limit = { inflight_per_topic: 100 };
   const bridges = { up: to(link, rules, { ...login, ...limit }) };
   await using gateway = await BridgeSite.start({ channels, bridges }, place);
   using host = await WireClient.connected(centre.port, { userName: "host", password: SECRET });

@@ -14,7 +14,7 @@ const PEERS = ["saguin", "MQTT 5", "MQTT 3.1.1"] as const;
 const WINDOW = 6;
 const TOPICS = [
   { topic: "spBv1.0/g/DDATA/n/guarded" },
-  { topic: "spBv1.0/g/DDATA/n/vat" },
+  { topic: "north/spBv1.0/g/DDATA/n/vat" },
   { topic: "spBv1.0/g/NDATA/n", localTopic: "line/n" },
   { topic: "site/g/NDEATH/n", localTopic: "spBv1.0/g/NDEATH/n" },
   { topic: "plain/a" },
@@ -38,7 +38,6 @@ class Model {
   /** What is on its way to the peer. A number is a PUBREL. */
   up: (Sent | number)[] = [];
   down: { type: number; packetId: number; code: number }[] = [];
-  readonly warnings: string[] = [];
   refuses = (_topic: number): number => 0;
   readonly #held = new Map<number, number>();
   readonly #turns = new Set<number>();
@@ -49,17 +48,16 @@ class Model {
   constructor(
     readonly peer: (typeof PEERS)[number],
     written?: number,
-    { isDefaultBuffer = false, isStrict = true } = {},
+    { isDefaultBuffer = false } = {},
   ) {
     const settings = {
       inflightPerTopic: written ?? 1,
       wholeWindow: written === undefined,
-      strictSparkplugOrder: isStrict,
     };
     this.#deps = new BridgeContext({ ...settings, peers: [{}] } as never, {
       clock: { monotonic: () => 0, wall: () => 0n },
       timers: { after: () => ({ cancel() {} }) },
-      log: { warn: (line: string) => this.warnings.push(line), error() {} },
+      log: { warn() {}, error() {} },
     } as never);
     const relays = { labels: (_: unknown, __: unknown, turn: unknown) => ({ turn }) };
     this.#outbox = new BridgeOutbox(this.#deps, relays as never, () => {});
@@ -167,8 +165,8 @@ const steps = fc.array(
 );
 
 /** Towards a saguin, a limit of 1 stands for a chain of any length. */
-function limitOf(peer: string, written: number | undefined, isStrict: boolean): number {
-  if (written === undefined) return peer === "MQTT 5" && !isStrict ? 1 : WINDOW;
+function limitOf(peer: string, written: number | undefined): number {
+  if (written === undefined) return WINDOW;
   return written === 1 && peer === "saguin" ? WINDOW : written;
 }
 
@@ -176,15 +174,14 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
   const cases = fc.record({
     peer: fc.constantFrom(...PEERS),
     written: fc.constantFrom(undefined, 1, 2, 20),
-    isStrict: fc.boolean(),
     refusal: fc.constantFrom(0, Reason.NotAuthorized, Reason.QuotaExceeded),
     steps,
   });
-  const property = fc.asyncProperty(cases, async ({ peer, written, isStrict, refusal, steps }) => {
+  const property = fc.asyncProperty(cases, async ({ peer, written, refusal, steps }) => {
     // MQTT 3.1.1 has no code for a refusal.
     if (peer === "MQTT 3.1.1") refusal = 0;
-    const model = new Model(peer, written, { isStrict });
-    const limit = limitOf(peer, written, isStrict);
+    const model = new Model(peer, written);
+    const limit = limitOf(peer, written);
     let refusals = 0;
     // Storage may refuse one message and have room for the next.
     const passes = () => refusal === Reason.QuotaExceeded && refusals++ % 2 === 1;
@@ -202,8 +199,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     }
     await model.settle();
     const ordered = [VAT, NODE, DEATH, ...refusal === 0 ? [GUARDED] : []];
-    if (isStrict) model.assertOrder(...ordered);
-    else for (const topic of ordered) model.assertOrder(topic);
+    model.assertOrder(...ordered);
     model.assertOrder(PLAIN);
     assert.ok(model.held.every((topic) => topic === TOPICS[GUARDED].topic));
 
@@ -212,8 +208,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     await model.settle();
     assert.equal(model.unfinished.size, 0);
     assert.equal(model.delivered.size, model.topics.length);
-    const chains = peer === "saguin" && (isStrict || (written ?? 1) === 1);
-    if (chains || limit === 1) model.assertOrder(GUARDED);
+    if (peer === "saguin" || limit === 1) model.assertOrder(GUARDED);
   });
   await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
@@ -225,46 +220,17 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
       model.connect(false);
       for (let n = 0; n < 20; n++) model.add(n === 1 ? NODE : VAT, n % 2 as QoS);
       assert.deepEqual(await model.send(), [
-        ...Array(limitOf(peer, written, true) === WINDOW ? WINDOW : count).keys(),
+        ...Array(limitOf(peer, written) === WINDOW ? WINDOW : count).keys(),
       ]);
     }
   }
 });
 
-Deno.test("D18.50 without the key, Sparkplug topics overtake each other, and the log says so once", async () => {
-  const model = new Model("MQTT 5", undefined, { isStrict: false });
+Deno.test("D18.50 other Sparkplug topics wait at a change of QoS", async () => {
+  const model = new Model("MQTT 3.1.1");
   model.connect(false);
-  for (const topic of [VAT, VAT, VAT, NODE, NODE, DEATH]) model.add(topic);
-  for (const round of [[0, 3, 5], [1, 4], [2]]) {
-    assert.deepEqual(await model.send(), round);
-    for (const _ of round) model.receive();
-    for (const _ of round) model.answer();
-  }
-  assert.deepEqual(model.warnings, ["Sparkplug records keep their order only within each topic"]);
-});
-
-Deno.test("D18.50 only strict_sparkplug_order makes other topics wait at a change of QoS", async () => {
-  for (const [isStrict, sent] of [[false, [0, 2, 3]], [true, [0]]] as const) {
-    const model = new Model("MQTT 3.1.1", undefined, { isStrict });
-    model.connect(false);
-    for (const [topic, qos] of [[VAT, 1], [VAT, 2], [NODE, 2], [DEATH, 1]]) model.add(topic, qos);
-    assert.deepEqual(await model.send(), sent);
-  }
-});
-
-Deno.test("D18.50 without the key, a refusal makes no other Sparkplug topic wait or repeat", async () => {
-  for (const peer of ["saguin", "MQTT 5"] as const) {
-    const model = new Model(peer, undefined, { isStrict: false });
-    model.refuses = (topic) => topic === GUARDED ? Reason.QuotaExceeded : 0;
-    model.connect(false);
-    for (const topic of [GUARDED, VAT]) model.add(topic);
-    await model.send();
-    model.receive();
-    model.answer();
-    for (const topic of [NODE, DEATH]) model.add(topic);
-    assert.deepEqual(await model.send(), [1, 2, 3]);
-    assert.equal(await model.settle(), 3);
-  }
+  for (const [topic, qos] of [[VAT, 1], [VAT, 2], [NODE, 2], [DEATH, 1]]) model.add(topic, qos);
+  assert.deepEqual(await model.send(), [0]);
 });
 
 Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the default buffer", async () => {
@@ -275,8 +241,8 @@ Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the de
 });
 
 Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", async () => {
-  for (const [written, isStrict] of [[undefined, true], [1, false], [1, true]] as const) {
-    const model = new Model("MQTT 5", written, { isStrict });
+  for (const written of [undefined, 1]) {
+    const model = new Model("MQTT 5", written);
     model.connect(false);
     for (let n = 0; n < 100; n++) model.add(VAT);
     model.add(PLAIN);

@@ -66,6 +66,15 @@ Deno.test("allow_unproved_server changes nothing with either value, wherever it 
   assert.equal(refused.filter((each) => each.includes("every server proves")).length, 4);
 });
 
+Deno.test("strict_sparkplug_order: true changes nothing, and false is refused", () => {
+  const file = (key: string) =>
+    `bridges: {up: {peer: "tcp://a.example:1", client_id: a, topics: [{direction: both, filter: a}], ${key}}}`;
+  const { settings } = loaded(file("strict_sparkplug_order: true"), {});
+  assert.equal(settings.retired.length, 1);
+  assert.deepEqual(changedKeys(loaded(file(""), {}).settings, settings), []);
+  assert.match(findings(load(file("strict_sparkplug_order: false")))[0], /always keeps the order/);
+});
+
 Deno.test("no retired key is in the table of keys", () => {
   const paths = new Set(SCHEMA.map(({ path }) => path));
   assert.deepEqual(RETIRED_KEYS.filter(({ path }) => paths.has(path)), []);

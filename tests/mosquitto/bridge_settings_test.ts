@@ -19,31 +19,6 @@ Deno.test("bridge_insecure skips the host name only under the bridge's own autho
   assert.match(open.said, /bridge_insecure needs the peer's own authority/);
 });
 
-Deno.test("a bridge that can send Sparkplug, here or at the peer, keeps its order", () => {
-  const can = [
-    "spBv1.0/# out 1",
-    "spBv1.0/dairy/NDATA/line",
-    "# out 1",
-    "+/# both 1",
-    "+/+/DDATA/# out 2",
-    'dairy/# out 1 spBv1.0/ ""',
-    "# out 1 spBv1.0/ north/spBv1.0/",
-    "# both 1 edge/ spBv1.0/",
-    '# out 1 edge/ ""',
-  ];
-  const cannot = [
-    "spBv1.0/# in 1",
-    "# in 1",
-    "+ out 1",
-    "spBv1.0 out 1",
-    "spAv1.0/# both 1",
-    "# both 1 edge/ north/",
-  ];
-  const orderOf = (line: string) => [line, converted(`topic ${line}`).strict_sparkplug_order];
-  assert.deepEqual(can.map(orderOf), can.map((line) => [line, true]));
-  assert.deepEqual(cannot.map(orderOf), cannot.map((line) => [line, undefined]));
-});
-
 Deno.test("a session expiry counts only over MQTT 5, and not with cleansession", () => {
   const session = (lines: string) => {
     const up = converted(`bridge_session_expiry_interval 60\n${lines}`);

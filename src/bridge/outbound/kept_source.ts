@@ -1,13 +1,13 @@
 import { Tail } from "../../broker/tail.ts";
 import type { AppliedLimits } from "../../broker/deletions/applied_limits.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
-import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
 import { isExpired } from "../../broker/session/delivery.ts";
 import { DEFAULT_KEEP_MS } from "../../config/resolve/bridges.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
 import { type AppendStore, type Provider, StorageFailure } from "../../storage/contract.ts";
 import { rangesOf } from "../../storage/logs/offset_ranges.ts";
 import { type BorrowedMessage, type Offset, recordSize } from "../../storage/record.ts";
+import type { BufferBypass } from "./bypass.ts";
 import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
@@ -16,10 +16,13 @@ import { UndatedRetention } from "../../broker/undated.ts";
 const REMOVED_AT_ONCE = 10_000;
 const SCAN = { records: 256, bytes: 256 * 1024 };
 
+/** Where each buffer began when it last gave up room during an outage. All its readers heed that. */
+const yieldedBelow = new WeakMap<AppendStore, Offset>();
+
 /** A stored buffer that keeps a bridge's messages during an outage. */
 interface OutageBuffer {
   readonly store: AppendStore;
-  readonly room: OptionalSpace;
+  readonly provider: Provider;
   readonly limits: AppliedLimits;
   /** The offset at which the rule resumes reading, or undefined if it has no position here yet. */
   readonly start: Offset | undefined;
@@ -37,7 +40,7 @@ interface OutageBuffer {
  * broker has acknowledged it.
  */
 export class KeptSource implements BridgeSource {
-  /** The number of `optionalCopies` whose publish is not yet accepted or refused. */
+  /** The number of copies whose publish is not yet accepted or refused. */
   writing = 0;
   #removing = false;
 
@@ -45,7 +48,7 @@ export class KeptSource implements BridgeSource {
     private readonly rule: OutboundRule,
     private readonly buffer: OutageBuffer,
     private readonly provider: Provider,
-    private readonly store: AppendStore,
+    readonly store: AppendStore,
     private readonly tail: Tail,
     readonly reader: LogSource,
     readonly lane: BridgeLane,
@@ -57,13 +60,16 @@ export class KeptSource implements BridgeSource {
     buffer: OutageBuffer,
     lane: BridgeLane,
   ): Promise<KeptSource> {
-    const { store, room: { provider } } = buffer;
+    const { store, provider } = buffer;
     const tail = new Tail();
     const reader = await LogSource.open(rule, {
       channel: {
         store,
         tail,
         isBuffer: true,
+        get yieldedBelow() {
+          return yieldedBelow.get(store) ?? 0;
+        },
         get end() {
           return buffer.waits() ? 0 : store.next();
         },
@@ -71,6 +77,10 @@ export class KeptSource implements BridgeSource {
       provider,
       start: buffer.start ?? store.floor(),
       perishable: true,
+      // QoS 0 causes no flush and would wait for one, and after a failed flush the bypass would stay shut.
+      sendsUnflushed: rule.settings.keep?.written === false,
+      sendsBelow: () => rule.bypass?.holdsUpFrom ?? Infinity,
+      answered: () => rule.bypass?.advance(),
       passed: (position, floor) =>
         rule.deps.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
       passedGap: (start, end) => rule.deps.lostToDamage(rule.filter, end - start),
@@ -130,36 +140,72 @@ export class KeptSource implements BridgeSource {
       permanent: true,
       rows: [row],
       bytes: recordSize(message),
-      accepted: () => {
-        if (!this.buffer.waits()) this.tail.push(row.offset, message);
-        this.reader.fill();
-      },
+      accepted: () => this.#accepted(row.offset, message),
       // If the row was stored despite the refusal, it is sent. A retry by the publisher then causes
       // a duplicate.
       refused: () => {},
     };
   }
 
-  /** If the write fails, the publish still succeeds, and `instead` queues the message in memory. */
-  optionalCopies(message: BorrowedMessage, instead: () => Copies | undefined): Copies {
-    const stored = this.copies(message);
-    let copies: Copies | undefined = stored;
-    this.writing++;
+  /**
+   * Like `copies`, for the default buffer. If the write fails, the message may go past the buffer.
+   * @param hasReceipt true if a retry of the publish leaves out the providers that have stored it
+   */
+  copiesWithBypass(message: BorrowedMessage, way: BufferBypass, hasReceipt: boolean): Copies {
+    const { store } = this;
+    const row = { kind: "append" as const, store, message, offset: 0 };
+    const bypass = way.offer(message, row);
+    let writing = 0;
     return {
-      ...stored,
-      unstored: () => copies = instead(),
+      provider: this.provider,
+      permanent: hasReceipt || undefined,
+      rows: [row],
+      bytes: recordSize(message),
+      bypass,
+      begun: () => this.writing += writing = 1,
       accepted: () => {
-        this.writing--;
-        copies?.accepted();
+        this.writing -= writing;
+        if (row.offset > 0) this.#accepted(row.offset, message);
       },
       refused: () => {
-        this.writing--;
-        const [{ offset }] = stored.rows;
-        if (copies !== stored) return copies?.refused(false);
+        this.writing -= writing;
+        bypass.cancel();
+        if (row.offset === 0 || hasReceipt) return;
         // The publisher will send the message again, so this copy would be a duplicate.
-        void this.rule.guarded(`${this.store.channel} (removal)`, () => this.store.erase([offset]));
+        void this.rule.guarded(`${store.channel} (removal)`, () => store.erase([row.offset]));
       },
+      passedOn: () => bypass.passOn(),
     };
+  }
+
+  #accepted(offset: Offset, message: BorrowedMessage): void {
+    if (!this.buffer.waits()) this.tail.push(offset, message);
+    this.reader.fill();
+  }
+
+  /** Returns true if the peer has every message below `end`, or its loss has been counted. */
+  hasSentBelow(end: Offset): boolean {
+    return this.reader.position >= end && this.reader.held.records === 0;
+  }
+
+  /** About how much of the provider's `max_bytes` the buffer takes. */
+  get footprint(): number {
+    const { store, provider, lag } = this;
+    // A parked topic holds the floor back, while the messages of the others are deleted.
+    return provider.footprint(store.bytes(), Math.min(lag, store.next() - store.floor()));
+  }
+
+  /** Drops the oldest messages, to free about so much of `footprint`. The reader counts their loss. */
+  async yieldOldest(room: number): Promise<void> {
+    const { store, provider, rule } = this;
+    const maxBytes = Math.max(1, Math.floor(store.bytes() * (1 - room / this.footprint)));
+    await rule.guarded(`${store.channel} (removal)`, async () => {
+      // A write to memory cannot wait, so there is no time to look for expired messages.
+      if (provider.publishAfter === undefined) await store.trim(0n, maxBytes);
+      else await this.#trim(0n, maxBytes);
+    });
+    // What was read ahead would wait only in memory, and a crash would lose it long after the cause.
+    if (!rule.deps.connected) yieldedBelow.set(store, store.floor());
   }
 
   tick(): void {
@@ -189,8 +235,7 @@ export class KeptSource implements BridgeSource {
     const bytes = keep.store === store.channel ? retentionBytes : undefined;
     if (keep.written) return void await this.#trim(0n, bytes);
     if (retentionPeriodMs !== undefined) await this.#trimByAge();
-    const spare = Math.max(1, store.bytes() - this.buffer.room.excess);
-    await this.#trim(0n, Math.min(bytes ?? Infinity, spare));
+    await this.#trim(0n, bytes);
   }
 
   async #trimByAge(): Promise<void> {

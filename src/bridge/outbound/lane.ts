@@ -6,7 +6,8 @@ import { PRESENCE_EVENTS } from "../../topics/filter.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
 import type { BackoffOwner, Parking, PeerRefusal, TopicBackoff } from "./parking.ts";
-import { isSparkplug, SparkplugOrder } from "./sparkplug_order.ts";
+import { SparkplugOrder } from "./sparkplug_order.ts";
+import { isSparkplug } from "./sparkplug_topics.ts";
 import type { StreamStep } from "../../broker/peers/progress_format.ts";
 
 /** The estimated memory for tracking one refused topic. */
@@ -70,6 +71,8 @@ export interface Parcel {
   tryLater?(): void;
   readonly unstored?: true;
   accepted?: true;
+  /** True if it has left at QoS 0, for which the peer gives no answer. */
+  sentAtQos0?: true;
   finished?: true;
 }
 
@@ -115,8 +118,8 @@ function takesTurns({ ranked, backoff }: TopicWindow): boolean {
  * A queue of messages that a bridge must send to the remote broker. The queue has no size limit, so
  * the caller must limit it.
  *
- * Messages of one topic are sent in order, and different topics are sent in parallel. With
- * `strict_sparkplug_order`, stored Sparkplug messages also keep their order across topics. If one of
+ * Messages of one topic are sent in order, and different topics are sent in parallel.
+ * Stored Sparkplug messages also keep their order across topics. If one of
  * them must be sent again or is refused, all wait until none is in flight, and go on from the oldest
  * whose topic is not held.
  */
@@ -137,7 +140,6 @@ export class BridgeLane implements BackoffOwner {
   readonly #sparkplug = new SparkplugOrder();
   /** The rewinding topics for which the Sparkplug messages wait. */
   readonly #draining = new Set<TopicWindow>();
-  #hasAdvisedOrder = false;
   /** The messages of `addUnstored` whose stored copies are yet to come, by topic, oldest first. */
   readonly #unstored = new Map<string, { message: AddressedMessage; delivery: Promise<void> }[]>();
 
@@ -256,19 +258,9 @@ export class BridgeLane implements BackoffOwner {
     this.#advance(line);
   }
 
-  /** Logs once if only the key is missing, since a host then asks for rebirths with no visible cause. */
   #keepsSparkplugOrder({ message }: Parcel): boolean {
-    const { webhook, strictSparkplugOrder } = this.deps.settings;
     // A webhook has one request under way and no limit per topic, so nothing overtakes.
-    if (!this.stored || webhook !== undefined || !isSparkplug(message)) return false;
-    if (strictSparkplugOrder) return true;
-    if (!this.#hasAdvisedOrder) {
-      this.deps.warn("Sparkplug records keep their order only within each topic", {
-        hint: "add strict_sparkplug_order: true to the bridge",
-      });
-    }
-    this.#hasAdvisedOrder = true;
-    return false;
+    return this.stored && this.deps.settings.webhook === undefined && isSparkplug(message);
   }
 
   /** The new connection may allow more in-flight messages per topic. */

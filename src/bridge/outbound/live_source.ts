@@ -9,7 +9,7 @@ import {
   ownedMessage,
   recordSize,
 } from "../../storage/record.ts";
-import type { BridgeLane } from "./lane.ts";
+import type { BridgeLane, Parcel } from "./lane.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
 const QUEUE_BYTES = 32 * 1024 * 1024;
@@ -21,6 +21,7 @@ interface QueuedBroadcast {
   readonly message: Message;
   readonly bytes: number;
   readonly dropIfRemoved: (() => boolean) | undefined;
+  readonly ended: ((isTaken: boolean) => void) | undefined;
   /**
    * Whether this broker accepted the message from its publisher. Undefined until it has decided.
    */
@@ -59,8 +60,15 @@ export class LiveSource implements BridgeSource {
     return this.#waiting.values().next().value?.message.timestamp;
   }
 
-  /** @param dropIfRemoved as in a `Parcel` */
-  copies(published: BorrowedMessage, dropIfRemoved?: () => boolean): Copies | undefined {
+  /**
+   * @param dropIfRemoved as in a `Parcel`
+   * @param ended is told whether the peer has taken a message that was queued
+   */
+  copies(
+    published: BorrowedMessage,
+    dropIfRemoved?: () => boolean,
+    ended?: (isTaken: boolean) => void,
+  ): Copies | undefined {
     const { deps } = this.rule;
     // One failed request takes a webhook down, so its messages wait here for the next try.
     if (deps.whyDown !== undefined && (deps.settings.webhook === undefined || deps.stopped)) {
@@ -82,7 +90,7 @@ export class LiveSource implements BridgeSource {
     const message = this.rule.addressed(ownedMessage(published));
     if (message === undefined) return undefined;
     const bytes = recordSize(message) + OVERHEAD_BYTES;
-    const offered: QueuedBroadcast = { message, bytes, dropIfRemoved, accepted: undefined };
+    const offered: QueuedBroadcast = { message, bytes, dropIfRemoved, ended, accepted: undefined };
     this.#bytes += bytes;
     this.#undecided.push(offered);
     const decide = (accepted: boolean) => () => {
@@ -96,13 +104,15 @@ export class LiveSource implements BridgeSource {
   tick(): void {
     while (this.#undecided.peek()?.accepted !== undefined) {
       const offered = this.#undecided.shift()!;
+      const { message, dropIfRemoved, ended } = offered;
       const done = () => {
         this.#waiting.delete(offered);
         this.#bytes -= offered.bytes;
+        ended?.(parcel.accepted ?? parcel.sentAtQos0 ?? false);
       };
+      const parcel: Parcel = { message, perishable: true, done, dropIfRemoved };
       this.#waiting.add(offered);
-      const { message, dropIfRemoved } = offered;
-      if (offered.accepted) this.lane.add({ message, perishable: true, done, dropIfRemoved });
+      if (offered.accepted) this.lane.add(parcel);
       else done();
     }
   }

@@ -4,7 +4,12 @@ import {
   type ReaderPosition,
   withDoneRanges,
 } from "../../broker/channels/append/acknowledged.ts";
-import { AppendCursor, isTrimmed, type ReadChannel } from "../../broker/channels/append/cursor.ts";
+import {
+  AppendCursor,
+  isTrimmed,
+  type ReadChannel,
+  trimmedBelow,
+} from "../../broker/channels/append/cursor.ts";
 import { saveTo, StoredPosition } from "../../broker/channels/append/stored_position.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
@@ -50,10 +55,16 @@ export interface Readable {
   /** Set if the rule takes topics over from another at this start. That one had come this far. */
   readonly takenFrom?: Offset | undefined;
   readonly perishable: boolean;
+  /** True if records may leave before their flush. Only a buffer can allow that, since no peer notes its offsets. */
+  readonly sendsUnflushed?: boolean;
   /** True if the log also takes topics that the rule does not carry. */
   readonly hasOthers?: boolean;
   /** Returns true while older, buffered messages on the same topics must be sent first. */
   readonly waits?: () => boolean;
+  /** Returns the offset from which on records must wait for older messages that are not in the log. */
+  readonly sendsBelow?: () => Offset;
+  /** Called after records have been acknowledged or dropped. */
+  readonly answered?: () => void;
   /** Called when the records from `position` up to `floor` were deleted before they were read. */
   readonly passed: (position: Offset, floor: Offset) => void;
   /** Called when the records from `start` up to `end` were lost to damage. */
@@ -138,7 +149,7 @@ export class LogSource implements BridgeSource {
         this.losses.addUnread("damage", subtract([[start, end]], this.#hidden));
       },
     );
-    this.#cursor.flushedOnly = true;
+    this.#cursor.flushedOnly = !log.sendsUnflushed;
     this.losses = new LogLosses(rule, log, stored?.offset);
     this.#removed = new RemovedRecords(log.channel, log.passed);
     this.#readSize = new ReadSize(rule.deps.context);
@@ -272,7 +283,7 @@ export class LogSource implements BridgeSource {
   #countTrimmedInHand(): void {
     const { channel } = this.log;
     if (!isTrimmed(channel, this.position)) return;
-    const end = Math.min(channel.store.floor(), this.unread);
+    const end = Math.min(trimmedBelow(channel), this.unread);
     const open = [...this.#open.values().filter(({ done }) => !done)];
     const unsent = [...open.filter(({ hasLeft }) => !hasLeft), ...this.#read.values()];
     this.#countTrimmed(unsent.filter(({ offset }) => offset < end));
@@ -283,7 +294,7 @@ export class LogSource implements BridgeSource {
 
   #countTrimmed(records: readonly Pick<ReadRecord, "topic" | "offset" | "erasures">[]): void {
     const lost = records.filter(({ topic, offset, erasures }) => !erasures.has(topic, offset));
-    this.losses.add("retention", rangesOf(lost));
+    this.losses.add(causeOfTrimming(this.log), rangesOf(lost));
   }
 
   close(): void {
@@ -316,8 +327,10 @@ export class LogSource implements BridgeSource {
   fill(): void {
     const { settings: { receiveMaximum: window }, stopped } = this.rule.deps;
     if (stopped || this.log.waits?.()) return;
+    const below = this.log.sendsBelow?.() ?? Infinity;
     for (let record;;) {
-      if (this.#read.length > 0 && this.#unstored.length + this.#open.length < window) {
+      const isNextDue = this.#read.length > 0 && this.#read.peek()!.offset < below;
+      if (isNextDue && this.#unstored.length + this.#open.length < window) {
         this.#send(this.#read.shift()!);
       } else if (!this.#reading && this.#wantsMore && (record = this.#cursor.peek())) {
         this.#cursor.moveTo(record.offset + 1);
@@ -394,6 +407,7 @@ export class LogSource implements BridgeSource {
   /** It runs once per socket read, so that several acknowledgements share one write. */
   readonly #answered = coalesced(queueMicrotask, () => {
     this.#position.touch();
+    this.log.answered?.();
     this.fill();
   });
 

@@ -1,20 +1,22 @@
-import type { Copies } from "../../broker/publishing/copies.ts";
-import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
+import type { Copies, Sending } from "../../broker/publishing/copies.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { type BorrowedMessage, recordSize } from "../../storage/record.ts";
+import type { BorrowedMessage } from "../../storage/record.ts";
 import { isAlert } from "../../topics/filter.ts";
+import { BufferBypass } from "./bypass.ts";
 import type { KeptSource } from "./kept_source.ts";
 import type { BridgeLane } from "./lane.ts";
 import type { LiveSource } from "./live_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
+import { sparkplugKind } from "./sparkplug_topics.ts";
 
 /**
  * Forwards ordinary MQTT messages, which no channel stores, for one bridge rule. Until a message is
  * sent, it waits in storage or only in memory. The rule's `keep` setting decides where:
  *
- * - `keep` is not set: QoS 1 and 2 messages wait in storage. So do retained QoS 0 messages, while
- *   the bridge is offline or has a stored backlog. If storing fails, the publish still succeeds.
- *   A webhook stores all QoS 0 messages too.
+ * - `keep` is not set: QoS 1 and 2 messages wait in storage, and so do Sparkplug's births, data and
+ *   deaths. So do retained QoS 0 messages, while the bridge is offline or has a stored backlog. A
+ *   webhook stores all QoS 0 messages too. If storing fails, the message takes the `BufferBypass`,
+ *   or else the publish is refused.
  * - `keep` is a size: every message waits in storage. If storing fails, the publish is refused.
  * - `keep: none`: messages wait only in memory.
  *
@@ -22,6 +24,7 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
  */
 export class OrdinarySource implements BridgeSource {
   readonly lane: BridgeLane;
+  readonly bypass: BufferBypass;
 
   /**
    * @param buffers all buffers to send from, oldest first. Some may be left over from an earlier
@@ -30,12 +33,12 @@ export class OrdinarySource implements BridgeSource {
    */
   constructor(
     private readonly rule: OutboundRule,
-    private readonly room: OptionalSpace,
     private readonly live: LiveSource,
-    private readonly buffers: readonly KeptSource[],
+    readonly buffers: readonly KeptSource[],
     private readonly own: KeptSource | undefined,
   ) {
     this.lane = (own ?? live).lane;
+    this.bypass = new BufferBypass(rule.deps, live, buffers);
   }
 
   get lag(): number {
@@ -75,45 +78,43 @@ export class OrdinarySource implements BridgeSource {
 
   tick(): void {
     this.live.tick();
+    this.bypass.tick();
     for (const buffer of this.buffers) buffer.tick();
   }
 
-  copies(message: BorrowedMessage): Copies | undefined {
-    const { own, live, rule: { settings, deps } } = this;
+  copies(message: BorrowedMessage, request?: Sending): Copies | undefined {
+    const { own, live } = this;
     if (own === undefined) return live.copies(message);
-    // A retained message still must not overtake the older values of its topic in the buffer.
-    const staysBehind = message.retain && deps.connected && this.#buffered;
-    if (settings.maxQos !== undefined && message.qos === 0 && !staysBehind) {
-      return live.copies(message);
+    if (message.qos === 0 && !this.#buffersAtQos0(message)) return live.copies(message);
+    if (this.hasBypass(message.topic)) {
+      return own.copiesWithBypass(message, this.bypass, request?.arrival?.id !== undefined);
     }
-    // An alert waits and is published again if it cannot be stored, so it need never be optional.
-    if (settings.keep!.written || isAlert(message.topic)) {
-      const copies = own.copies(message);
-      if (message.qos === 0) copies.passedOn = () => this.#passOn(message, own);
-      return copies;
-    }
-    // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
-    const waits = message.qos > 0 || deps.settings.webhook !== undefined ||
-      (message.retain && (!deps.connected || this.#buffered));
-    if (!waits) return live.copies(message);
-    // While the link is up, a message outside the buffer would overtake the buffered messages.
-    const overtakes = deps.connected && this.#buffered;
-    if (!this.room.take(recordSize(message), overtakes)) return this.#unbuffered(message);
-    return own.optionalCopies(message, () => this.#unbuffered(message));
+    const copies = own.copies(message);
+    if (message.qos === 0) copies.passedOn = () => this.#passOn(message, own);
+    return copies;
   }
 
-  /** The buffer cannot take the message. If the link cannot either, its acknowledgement is a loss. */
-  #unbuffered(message: BorrowedMessage): Copies | undefined {
-    const copies = this.live.copies(message);
-    if (copies !== undefined || message.qos === 0) return copies;
-    const accepted = () => this.rule.deps.losses.add("buffer", message.topic);
-    return { provider: this.room.provider, rows: [], bytes: 0, accepted, refused() {} };
+  /** An alert has its own way past storage, and is published again until it is stored. */
+  hasBypass(topic: string): boolean {
+    return this.rule.settings.keep?.written === false && !isAlert(topic);
+  }
+
+  #buffersAtQos0({ topic, retain }: BorrowedMessage): boolean {
+    const { rule, rule: { settings, deps } } = this;
+    const takesAll = !this.hasBypass(topic) || deps.settings.webhook !== undefined;
+    if (takesAll && settings.maxQos === undefined) return true;
+    const sparkplug = sparkplugKind(rule, topic);
+    // A node would obey a command however late it came.
+    if (sparkplug === "command") return false;
+    // Neither a retained message nor a node's report may overtake older ones in the buffer.
+    if ((retain || sparkplug === "report") && deps.connected && this.#buffered) return true;
+    return settings.maxQos === undefined && (sparkplug === "report" || retain && !deps.connected);
   }
 
   /** Like a subscriber, the peer gets an unstored message only if it has no backlog. */
   #passOn(message: BorrowedMessage, own: KeptSource): void {
     const { deps, filter } = this.rule;
-    if (!deps.connected || this.#buffered) return;
+    if (!deps.connected || this.#hasBacklog) return;
     const { end } = own;
     // Stored messages take another lane. They must neither wait for this one nor be followed by it.
     const dropIfOvertaken = () => {
@@ -124,8 +125,12 @@ export class OrdinarySource implements BridgeSource {
     this.live.copies(message, dropIfOvertaken)?.accepted();
   }
 
+  get #hasBacklog(): boolean {
+    return this.buffers.some(({ lag }) => lag > 0);
+  }
+
   get #buffered(): boolean {
-    return this.buffers.some(({ lag, writing }) => lag > 0 || writing > 0);
+    return this.#hasBacklog || this.buffers.some(({ writing }) => writing > 0);
   }
 }
 

@@ -185,7 +185,7 @@ export class BridgeOutbox {
     );
     this.#saidNoRetain = false;
     for (const flight of this.#flights.values()) {
-      if (!this.#expiredUnseen(flight)) continue;
+      if (this.#dropsWithdrawn(flight) || !this.#expiredUnseen(flight)) continue;
       if (flight.parcel.rank === undefined) this.#rewind(flight);
       else if (!flight.received) this.#expire(flight);
     }
@@ -265,6 +265,15 @@ export class BridgeOutbox {
     if (qos === 2) this.#ids.abandoned(packetId);
     if (!parcel.finished) this.deps.unsent.expired++;
     lane.finish(parcel);
+  }
+
+  /** A message whose publisher was refused when the link ended must not arrive after the outage. */
+  #dropsWithdrawn({ packetId, qos, lane, parcel, received }: Flight): boolean {
+    if (lane.stored || received || !parcel.dropIfRemoved?.()) return false;
+    this.#flights.delete(packetId);
+    if (qos === 2) this.#ids.abandoned(packetId);
+    lane.finish(parcel);
+    return true;
   }
 
   /** Queues all in-flight messages of the topic of `first` for resending, in order. */
@@ -519,6 +528,7 @@ export class BridgeOutbox {
     this.left(message);
     if (qos > 0) return;
     this.deps.sent++;
+    parcel.sentAtQos0 = true;
     this.deps.trace?.ended(parcel.message, "sent");
     lane.finish(parcel);
   }

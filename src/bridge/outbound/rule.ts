@@ -9,6 +9,8 @@ import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import { bridgeReader } from "../../storage/sessions/readers.ts";
+import type { BufferBypass } from "./bypass.ts";
+import type { KeptSource } from "./kept_source.ts";
 import type { AddressedMessage, BridgeLane } from "./lane.ts";
 import type { SentStream } from "./sent_stream.ts";
 
@@ -65,6 +67,9 @@ export class OutboundRule {
   readonly reader: string;
   readonly latest = new Map<string, BridgeSource>();
   ordinary: BridgeSource | undefined;
+  /** The buffers that it reads, unless it has a written `keep`. */
+  defaultBuffers: readonly KeptSource[] = [];
+  bypass: BufferBypass | undefined;
   /** Undefined if a channel takes every topic that the rule matches. */
   copying: Copying | undefined;
   /** The functions that detach the rule's sources from their channels. */

@@ -41,6 +41,8 @@ export async function openSources(
     return lane;
   };
   const source = rule.ordinary = await openOrdinary(rule, broker, history, newLane);
+  rule.bypass = source.bypass;
+  if (rule.settings.keep?.written === false) rule.defaultBuffers = source.buffers;
   const ofChannels = new Map<Channel | undefined, BridgeSource>([[undefined, source]]);
   for (const channel of routes.touched(filter)) {
     if (channel.kind === "queue") continue;
@@ -76,10 +78,11 @@ export async function openSources(
   if (!isSystem(filter) && claims.some((claim) => covers(claim, filter))) return;
   rule.copying = {
     takes: (topic) => rule.carries(topic),
-    copies: (message) =>
+    hasBypass: (topic) => rule.carries(topic) && source.hasBypass(topic),
+    copies: (message, _origin, _rights, request) =>
       routes.holder(message.topic) === undefined && rule.takes(message) &&
         !rule.deps.skips(message.topic, message.clientId)
-        ? source.copies(message)
+        ? source.copies(message, request)
         : undefined,
     passOn: (message, told) => {
       const from = ofChannels.get(routes.holder(message.topic));
@@ -100,7 +103,7 @@ export async function openSources(
  */
 async function openOrdinary(
   rule: OutboundRule,
-  { optionalSpace: room, retention: { limits } }: BridgeCore,
+  { retention: { limits } }: BridgeCore,
   history: RuleHistory,
   newLane: (stored: boolean) => BridgeLane,
 ): Promise<OrdinarySource> {
@@ -116,10 +119,11 @@ async function openOrdinary(
     const readers = history.bufferReaders.getOrInsert(store, []);
     const older = [...buffers];
     const waits = () => older.some(({ drained }) => !drained);
-    buffers.push(await KeptSource.open(rule, { store, room, limits, start, readers, waits }, lane));
+    const buffer = { store, provider: history.home, limits, start, readers, waits };
+    buffers.push(await KeptSource.open(rule, buffer, lane));
   }
   const live = new LiveSource(rule, history.home, newLane(false));
-  return new OrdinarySource(rule, room, live, buffers, keep && buffers.at(-1));
+  return new OrdinarySource(rule, live, buffers, keep && buffers.at(-1));
 }
 
 /** Returns true if `rule` carries every topic of `channel`. */

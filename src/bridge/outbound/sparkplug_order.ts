@@ -1,12 +1,5 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
-import type { AddressedMessage, Parcel } from "./lane.ts";
-
-const SPARKPLUG = "spBv1.0/";
-
-/** Returns true if the topic is a Sparkplug one here or at the peer. */
-export function isSparkplug({ topic, localTopic }: AddressedMessage): boolean {
-  return topic.startsWith(SPARKPLUG) || localTopic?.startsWith(SPARKPLUG) === true;
-}
+import type { Parcel } from "./lane.ts";
 
 /** Returns the closest earlier message of the order that is not finished. */
 export function unfinishedBefore(parcel: Parcel): Parcel | undefined {

@@ -283,6 +283,7 @@ export class Webhook extends BridgeBase {
     this.#timedOut ||= isLate;
     if (deps.connected) this.change(false);
     deps.whyDown = reason;
+    this.withdrawUnstored("the request failed");
     this.outbox.parking.suspect = undefined;
     if (kind === "gone") {
       deps.gone = this.#saidDown = true;

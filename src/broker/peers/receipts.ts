@@ -146,6 +146,7 @@ export class Receipts {
     const row = { kind: "append", store, message, offset: 0 } as const;
     return {
       provider,
+      incidental: true,
       rows: [row],
       bytes: recordSize(message),
       accepted: () => {

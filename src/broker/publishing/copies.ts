@@ -2,6 +2,7 @@ import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Provider, PublishRow, ReleaseRow, StorageFailure } from "../../storage/contract.ts";
 import type { BorrowedMessage, Headers, Message, PublishProperties } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
+import type { Bypass } from "./bypass.ts";
 
 /**
  * The copies of a published message for one extra destination, such as AMQP queues, SQL tables or
@@ -23,6 +24,12 @@ export interface Copies {
    * still waits for the write, but is accepted even if the write fails.
    */
   readonly unstored?: () => void;
+  /** Takes the place of the rows if they fail, and nothing else of the publish is in their write. */
+  readonly bypass?: Bypass;
+  /** True if the rows only keep track of the other rows of their write, and are not needed without them. */
+  readonly incidental?: true;
+  /** Called when a publication takes the copies on. `accepted` or `refused` then follows for certain. */
+  begun?(): void;
   /**
    * Submits the rows so that the publish need not wait for them, or returns false if they are to be
    * stored as usual. `lost` is called if they fail later.
@@ -87,6 +94,8 @@ export interface Copying {
   /** Returns a refusal if the destination has no space for a copy of an MQTT publish. */
   readonly noRoom?: (publish: OfferedMessage, rights: Rights | undefined) => Refusal | undefined;
   takes?(topic: string): boolean;
+  /** Returns true if its copies of a QoS 2 message on this ordinary topic may have a `bypass`. */
+  hasBypass?(topic: string): boolean;
   /**
    * Is told of an AMQP message on one of its topics that is too large for MQTT. A destination without
    * this method has such a message refused.

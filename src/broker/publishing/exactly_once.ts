@@ -28,6 +28,7 @@ import type { Destination } from "../destination.ts";
 import { digest } from "./messages.ts";
 import { type Backpressure, NO_BACKPRESSURE, submitTo } from "./pipeline.ts";
 import { channelOf, type Route } from "../routes.ts";
+import { mayGoUnheld, publishUnheld } from "./unheld.ts";
 
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
@@ -53,6 +54,8 @@ class Qos2Exchange {
   /** A cached copy, so that the PUBREL does not have to read the message from storage. */
   message: Message | undefined;
   readonly copiedTo: Provider[] = [];
+  /** True if it was published without a hold. Only its identifier then waits for the PUBREL, in memory. */
+  isPublished = false;
   /** The size that counts against the session's limit. */
   readonly bytes: number;
   readonly topic: string | undefined;
@@ -127,7 +130,9 @@ const inbound = new SessionSlot<InboundExchanges>();
 
 export function heldPublishes(session: Session): number {
   let held = 0;
-  for (const { holding } of inbound.of(session)?.held.values() ?? []) if (!holding) held++;
+  for (const { holding, isPublished } of inbound.of(session)?.held.values() ?? []) {
+    if (!holding && !isPublished) held++;
+  }
   return held;
 }
 
@@ -144,6 +149,13 @@ function exchangesOf(session: Session): InboundExchanges {
   let exchanges = inbound.of(session);
   if (exchanges === undefined) inbound.set(session, exchanges = new InboundExchanges());
   return exchanges;
+}
+
+/** Returns false if a stored hold of the same topic has yet to be passed on. */
+function isFirst({ held }: InboundExchanges, { topic }: Qos2Exchange): boolean {
+  return !held.values().some((each) =>
+    each.topic === topic && !each.holding && !each.isPublished && each.copiedTo.length === 0
+  );
 }
 
 interface ExactlyOncePolicy {
@@ -219,9 +231,9 @@ export class ExactlyOnce {
     const place = channel === undefined
       ? this.logPlace
       : { store: channel.store, provider: channel.provider, channel };
-    const answer = (failure: StorageFailure | undefined) => {
+    const answer = (failure: StorageFailure | undefined, isPublished = false) => {
       // With a PUBREC, the message would be released before an unanswered one is sent again.
-      failure ??= callback.withheld?.failureIn(place.provider);
+      if (!isPublished) failure ??= callback.withheld?.failureIn(place.provider);
       if (failure === undefined) callback.answered(token, undefined);
       else publisher.failed(topic, clientId, callback, token, failure, place.provider);
     };
@@ -229,8 +241,8 @@ export class ExactlyOnce {
     const earlier = exchanges.held.get(packetId);
     // A duplicate PUBLISH is acknowledged again but not stored again.
     if (earlier?.isRepeatedBy(request)) {
-      if (earlier.holding === undefined) answer(undefined);
-      else void earlier.holding.then(answer);
+      if (earlier.holding === undefined) answer(undefined, earlier.isPublished);
+      else void earlier.holding.then((failure) => answer(failure, earlier.isPublished));
       return NO_BACKPRESSURE;
     }
     if (earlier !== undefined) this.#replace(session, earlier);
@@ -244,7 +256,10 @@ export class ExactlyOnce {
     }
     publisher.admitted(request, route, clientId, callback.user);
     const earlierFailure = callback.withheld?.failureIn(place.provider);
-    if (earlierFailure !== undefined) {
+    const mayBypass = () =>
+      channel === undefined && !callback.withheld?.mayInclude(topic) &&
+      mayGoUnheld(publisher, request);
+    if (earlierFailure !== undefined && !mayBypass()) {
       publisher.hear(request, clientId, undefined);
       answer(earlierFailure);
       return NO_BACKPRESSURE;
@@ -261,8 +276,29 @@ export class ExactlyOnce {
       });
     const patient = (channel !== undefined || !this.#hasListener(topic)) &&
       callback.patience?.mayWait(message, channel) === true;
-    const overloaded = this.#store(session, exchange, message, patient, (failure) => {
+    const overloaded = this.#store(session, exchange, message, patient, (failure, end) => {
       slow?.cancel();
+      if (
+        failure && !(failure instanceof FlushFailed) && mayBypass() && isFirst(exchanges, exchange)
+      ) {
+        this.#takeMessage(exchange);
+        return publishUnheld(publisher, message, rightsOf(session), place.provider, {
+          user: callback.user,
+          address: callback.address,
+          get withheld() {
+            return callback.withheld;
+          },
+          answered: (_token, refusal) => {
+            exchange.isPublished = refusal === undefined;
+            end(refusal && failure);
+            callback.answered(token, refusal);
+          },
+        }, () => {
+          end(failure);
+          answer(failure);
+        });
+      }
+      end(failure);
       if (slow && failure) hear();
       answer(failure);
       // The committed hold would be in the way of the publish that its client sends again.
@@ -278,12 +314,16 @@ export class ExactlyOnce {
       shares.matching(topic).some(({ connected }) => connected);
   }
 
+  /** @param settled gets the result of the write, and must call `end` before it answers the client */
   #store(
     session: Session,
     exchange: Qos2Exchange,
     message: BorrowedMessage,
     patient: boolean,
-    answer: (failure: StorageFailure | undefined) => void,
+    settled: (
+      failure: StorageFailure | undefined,
+      end: (outcome: StorageFailure | undefined) => void,
+    ) => void,
   ): Provider | undefined {
     const { packetId, place, bytes } = exchange;
     const exchanges = exchangesOf(session);
@@ -301,13 +341,13 @@ export class ExactlyOnce {
         rows: [{ kind: "hold", store: place.store, hold, offset: 0 }],
         bytes,
         patient,
-        settled: (failure) => {
-          exchange.holding = undefined;
-          if (failure === undefined) this.#expireIn(session, exchange, this.#waitMs);
-          else this.#forget(session, exchange);
-          stored.resolve(failure);
-          answer(failure);
-        },
+        settled: (failure) =>
+          settled(failure, (outcome) => {
+            exchange.holding = undefined;
+            if (outcome !== undefined) this.#forget(session, exchange);
+            else if (!exchange.isPublished) this.#expireIn(session, exchange, this.#waitMs);
+            stored.resolve(outcome);
+          }),
       });
     const leaving = exchanges.leaving.get(packetId);
     return leaving === undefined ? submit() : void leaving.then(submit);
@@ -352,6 +392,7 @@ export class ExactlyOnce {
 
   /** Frees a packet identifier that the client uses for another message, as after a reboot. */
   #replace(session: Session, exchange: Qos2Exchange): void {
+    if (exchange.isPublished) return this.#forget(session, exchange);
     if (exchange.releasing === undefined) {
       this.#logDropped(session, [exchange], "a new publish took its packet identifier");
     }
@@ -420,7 +461,9 @@ export class ExactlyOnce {
       const known = inbound.of(session)?.applied.delete(packetId) === true;
       return Promise.resolve({ code: known ? Reason.Success : Reason.PacketIdentifierNotFound });
     }
-    return exchange.releasing ??= this.#release(session, exchange);
+    if (!exchange.isPublished) return exchange.releasing ??= this.#release(session, exchange);
+    this.#forget(session, exchange);
+    return Promise.resolve({ code: Reason.Success });
   }
 
   /**
@@ -479,7 +522,7 @@ export class ExactlyOnce {
     const row = { kind: "release" as const, store, clientId, packetId, offset: 0 };
     const accepted = this.publisher.accept(message, channel, rightsOf(session));
     const copies = accepted.copies.filter((each) =>
-      !(each.permanent && copiedTo.includes(each.provider))
+      !((each.permanent || each.bypass) && copiedTo.includes(each.provider))
     );
     return await new Promise((resolve) => {
       const answered = (_token: number, refusal: Refusal | undefined) =>
@@ -500,7 +543,7 @@ export class ExactlyOnce {
   sessionEnded(session: Session): (() => Promise<void>)[] {
     const held = [...inbound.of(session)?.held.values() ?? []];
     inbound.set(session, undefined);
-    const waiting = held.filter(({ holding, releasing }) => !holding && !releasing);
+    const waiting = held.filter((each) => !each.holding && !each.releasing && !each.isPublished);
     if (session.durable && waiting.length > 0) {
       this.#logDropped(session, waiting, "its session ended");
     }
@@ -510,6 +553,7 @@ export class ExactlyOnce {
   async #abandon(session: Session, exchange: Qos2Exchange): Promise<void> {
     await Promise.allSettled([exchange.holding, exchange.releasing]);
     this.#forget(session, exchange);
+    if (exchange.isPublished) return;
     if (await exchange.place.store.abandonHold(session.clientId, exchange.packetId, "departed")) {
       this.context.counters.qos2Abandoned++;
     }

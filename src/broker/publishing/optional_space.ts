@@ -4,8 +4,8 @@ import { type Provider, usedBytes } from "../../storage/contract.ts";
 const MEASURED_FOR_MS = 250;
 
 /**
- * Decides whether storage has room for optional data, such as the messages that a disconnected
- * bridge buffers by default. Optional data must not fill storage up to `max_bytes`, because
+ * Decides whether storage has room for optional data, such as the records of deleted values
+ * and the list of gateways. Optional data must not fill storage up to `max_bytes`, because
  * publishes would then be refused.
  */
 export class OptionalSpace {

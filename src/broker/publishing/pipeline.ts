@@ -196,7 +196,7 @@ export interface Accepted {
 }
 
 /** Returns the providers of a message's channel and of the copies that it cannot do without. */
-export function homesOf({ channel, copies }: Accepted): Provider[] {
+export function homesOf({ channel, copies }: Pick<Accepted, "channel" | "copies">): Provider[] {
   const needed = copies.filter(({ rows, unstored }) => rows.length > 0 && unstored === undefined);
   return [...needed, ...channel ? [channel] : []].map(({ provider }) => provider);
 }

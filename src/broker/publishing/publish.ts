@@ -402,7 +402,12 @@ export class Publisher implements Pipeline {
     const { message, channel, subscribers, groups, copies } = accepted;
     if (message.qos === 0) return false;
     const { broadcast, retained } = this.destinations;
-    const homes = homesOf(accepted);
+    // A bridge may be heard without storage, unless the message would overtake one of its topic.
+    const mayBypass = !callback.withheld!.mayInclude(message.topic);
+    const homes = homesOf({
+      channel,
+      copies: copies.filter((each) => !(mayBypass && each.bypass)),
+    });
     if (channel === undefined && message.retain) homes.push(this.homeOf(retained));
     const isKept = groups.some((group) => group.keeps(message)) ||
       broadcast.audience(message, subscribers).recipients.length > 0;

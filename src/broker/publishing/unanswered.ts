@@ -33,6 +33,11 @@ export class UnansweredPublishes {
     this.probesOf(provider).wait(this.recovered, bytes);
   }
 
+  /** Also ends the wait for `provider` once `mayPass` says that the publishes can do without it. */
+  resendWhen(provider: Provider, mayPass: () => boolean): void {
+    this.probesOf(provider).endEarly(this.recovered, mayPass);
+  }
+
   failureIn(provider: Provider): StorageFailure | undefined {
     return this.#failures.get(provider);
   }

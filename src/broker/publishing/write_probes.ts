@@ -16,6 +16,7 @@ const FIRST_PROBE_BYTES = { least: SMALL_PUBLISH_BYTES, most: 1024 * 1024 };
 /** Finds the end of one provider's outage by test writes, because nobody else may be writing. */
 export class WriteProbes {
   readonly #waiting = new Set<() => void>();
+  readonly #earlyEnds = new Map<() => void, () => boolean>();
   #largestBytes = 0;
   #worksSince: number | undefined;
   #timer: Timer | undefined;
@@ -32,7 +33,13 @@ export class WriteProbes {
     this.#schedule();
   }
 
+  /** Calls `recovered`, if it is waiting, as soon as `isDue` returns true. That is asked every second. */
+  endEarly(recovered: () => void, isDue: () => boolean): void {
+    if (this.#waiting.has(recovered)) this.#earlyEnds.set(recovered, isDue);
+  }
+
   cancel(recovered: () => void): void {
+    this.#earlyEnds.delete(recovered);
     this.#waiting.delete(recovered);
     if (this.#waiting.size > 0) return;
     this.#timer?.cancel();
@@ -44,6 +51,11 @@ export class WriteProbes {
       this.#timer = undefined;
       this.#schedule();
       if (!this.#isProbing) void this.#probe();
+      for (const [recovered, isDue] of [...this.#earlyEnds]) {
+        if (!isDue()) continue;
+        this.cancel(recovered);
+        recovered();
+      }
     });
   }
 

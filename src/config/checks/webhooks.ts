@@ -28,7 +28,6 @@ const MQTT_KEYS: Readonly<Record<string, string>> = {
   receive_maximum: "write batch_records",
   inflight_per_topic: "write batch_records",
   whole_window: "remove it",
-  strict_sparkplug_order: "remove it",
   ack_interval: "remove it",
 };
 const BATCH_KEYS = ["batch_records", "batch_bytes"];

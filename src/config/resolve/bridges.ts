@@ -71,8 +71,8 @@ export interface BridgeRule {
     /**
      * True if the `keep` setting is written in the configuration file.
      *
-     * If false, the rule uses the default buffer, which has an age limit and never refuses a
-     * publish.
+     * If false, the rule uses the default buffer, which has an age limit, takes few QoS 0 messages,
+     * and yields when storage is full.
      */
     readonly written: boolean;
   } | undefined;

@@ -189,7 +189,7 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.keep",
     field: false,
     kind: keep,
-    default: { says: "16MiB and 7 days, for QoS 1, QoS 2 and retained messages" },
+    default: { says: "16MiB and 7 days, for QoS 1, QoS 2, retained messages and Sparkplug" },
     doc: "The size of each rule's [disk buffer](bridges.md#what-happens-while-the-link-is-down), " +
       "unless the rule sets its own `keep`. The buffer holds outgoing messages of ordinary " +
       "topics (*broadcasts*) while the link is down. With a size, it takes messages of any QoS " +
@@ -241,16 +241,6 @@ export const BRIDGE_KEYS = [
       "`receive_maximum` messages of one topic without waiting for acknowledgements. That is " +
       "faster, and keeps the order, because an MQTT 3.1.1 peer cannot refuse one message and " +
       "accept the next.",
-  },
-  {
-    path: "bridges.*.strict_sparkplug_order",
-    kind: flag,
-    default: "false",
-    doc: "Whether the bridge sends stored Sparkplug messages in their original order across " +
-      "topics, instead of only within each topic. Set it whenever you [bridge " +
-      "Sparkplug](sparkplug.md#a-bridge-to-a-centre). The default of `inflight_per_topic` " +
-      "then does not apply to these messages. If you write an `inflight_per_topic` yourself, " +
-      "a topic that reaches it makes all Sparkplug topics wait.",
   },
   {
     path: "bridges.*.max_publish_rate",

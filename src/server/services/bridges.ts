@@ -3,6 +3,7 @@ import { bridgeProblems } from "../../bridge/problems.ts";
 import { isDeepStrictEqual } from "node:util";
 import type { BridgeBase } from "../../bridge/base.ts";
 import { Bridge } from "../../bridge/bridge.ts";
+import { DefaultBuffers } from "../../bridge/default_buffers.ts";
 import { type ParkedView, parkedView } from "../../bridge/outbound/parked_view.ts";
 import { type OutboundView, outboundView } from "../../bridge/outbound_view.ts";
 import { type BridgeReport, mqttBridge, report, withoutNames } from "../../bridge/report.ts";
@@ -104,6 +105,10 @@ export class BridgeService {
         }
       },
     });
+    const rules = () => this.#bridges.flatMap(({ rules }) => rules);
+    broker.fullStorage.add(
+      new DefaultBuffers(() => rules().flatMap((rule) => rule.defaultBuffers)),
+    );
     for (const settings of this.#wanted) this.#swap(undefined, await this.#open(settings));
   }
 

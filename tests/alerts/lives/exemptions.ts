@@ -3,7 +3,7 @@
  * the device, and says whether it excuses a missed alert or a false one. The manual lists the same kinds.
  */
 import type { Connection, Device, Moment } from "./device.ts";
-import { hasOutage, isFull } from "./history.ts";
+import { isFull } from "./history.ts";
 import { type MessageType, SparkplugNode } from "./node.ts";
 import { HOT, type Place } from "./site.ts";
 import { StatusDevice } from "./status_device.ts";
@@ -30,7 +30,7 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
   },
   "a lost death": {
     excuses: "missed",
-    applies: ofNode((node, of, place) => of === "PLC" && isLost(node, "DDEATH", place)),
+    applies: ofNode((node, of) => of === "PLC" && isLost(node, "DDEATH")),
   },
   "an NDEATH with the bdSeq of the birth before, after an NDEATH that never came": {
     excuses: "missed",
@@ -41,9 +41,7 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
   },
   "a lost birth": {
     excuses: "false",
-    applies: ofNode((node, of, place) =>
-      isLost(node, "NBIRTH", place) || of === "PLC" && isLost(node, "DBIRTH", place)
-    ),
+    applies: ofNode((node, of) => isLost(node, "NBIRTH") || of === "PLC" && isLost(node, "DBIRTH")),
   },
   "a lost `online` after a stored Will": {
     excuses: "false",
@@ -59,9 +57,9 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
   },
   "a lost reading": {
     excuses: "both",
-    applies: ({ device, claim }, place) =>
+    applies: ({ device, claim }) =>
       claim === "hot" && device.reading !== undefined &&
-      mayBeLost(device.reading.sent, device instanceof SparkplugNode ? device : undefined, place),
+      mayBeLost(device.reading.sent),
   },
   "a clock that restarts after 1975 and was never set": {
     excuses: "both",
@@ -109,7 +107,7 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
       const late = lateWills(node, born);
       const isKnown = place === "gateway" &&
         late.filter(({ ended }) => ended!.by === "restart").length < 2;
-      return !isKnown && late.some((each) => !namesEarlierBirth(node, each, place));
+      return !isKnown && late.some((each) => !namesEarlierBirth(node, each));
     }),
   },
   "a sibling that first appears as another dies": {
@@ -123,20 +121,6 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
           last.heard.order < opened.order && isBefore(opened, last.ended)
         );
     }),
-  },
-  "a takeover whose birth may overtake the NDEATH on a bridge": {
-    excuses: "false",
-    applies: ofNode((node, _, place) => {
-      const former = node.connections.at(-2);
-      return place === "centre" && node.life.buffer !== "strict" &&
-        former?.ended?.by === "takeover" && !namesEarlierBirth(node, former, place) &&
-        node.sent.findLast(({ type }) => type === "NBIRTH")!.round === former.ended.round;
-    }),
-  },
-  "births or NDEATHs that a bridge has shuffled": {
-    excuses: "both",
-    applies: ({ device, of }, place) =>
-      device instanceof SparkplugNode && place === "centre" && isShuffled(device, of),
   },
 };
 
@@ -186,21 +170,21 @@ function wasHalfOpen({ connections }: Device, connection: Connection): boolean {
   return connections[connections.indexOf(connection) + 1].opened.order < connection.ended!.order;
 }
 
-function namesEarlierBirth(node: SparkplugNode, connection: Connection, place: Place): boolean {
-  return node.life.bdSeq === "counts" && !isBirthForgotten(node, connection, place);
+function namesEarlierBirth(node: SparkplugNode, connection: Connection): boolean {
+  return node.life.bdSeq === "counts" && !isBirthForgotten(node, connection);
 }
 
 /**
  * True if the birth of a connection was lost or never sent, or if another NDEATH may have been taken
  * for the node's death since that birth.
  */
-function isBirthForgotten(node: SparkplugNode, connection: Connection, place: Place): boolean {
+function isBirthForgotten(node: SparkplugNode, connection: Connection): boolean {
   const { opened, heard, ended } = connection;
-  return heard === opened || mayBeLost(opened, node, place) ||
+  return heard === opened || mayBeLost(opened) ||
     node.connections.some((other) =>
       other !== connection && other.ended !== undefined &&
       other.ended.round >= opened.round && other.ended.round <= ended!.round &&
-      (other.opened.order > opened.order || isBirthForgotten(node, other, place))
+      (other.opened.order > opened.order || isBirthForgotten(node, other))
     );
 }
 
@@ -212,22 +196,11 @@ function isWillOutstanding({ connections, life }: Device, i: number): boolean {
   return isHeld && connections[i + 1].opened.round <= ended.round;
 }
 
-/** Full storage may refuse any message, and a bridge's default buffer takes none at QoS 0. */
-function mayBeLost({ trouble }: Moment, node: SparkplugNode | undefined, place: Place): boolean {
-  return isFull(trouble) ||
-    place === "centre" && hasOutage(trouble) && node?.life.buffer === "default";
+/** Full storage may refuse any message. */
+function mayBeLost({ trouble }: Moment): boolean {
+  return isFull(trouble);
 }
 
-function isLost(node: SparkplugNode, type: MessageType, place: Place): boolean {
-  return mayBeLost(node.sent.findLast((each) => each.type === type)!, node, place);
-}
-
-/** True if the last birth or NDEATH was in a backlog with other messages, which keeps no order. */
-function isShuffled(node: SparkplugNode, of: Truth["of"]): boolean {
-  if (node.life.buffer !== "kept") return false;
-  const wills = node.connections.flatMap(({ ended }) => ended ? { ...ended, type: "NDEATH" } : []);
-  const all = [...node.sent, ...wills].sort((a, b) => a.order - b.order);
-  const types = ["NBIRTH", "NDEATH", ...of === "PLC" ? ["DBIRTH"] : []];
-  const last = all.findLast(({ type }) => types.includes(type))!;
-  return hasOutage(last.trouble) && all.filter(({ round }) => round === last.round).length > 1;
+function isLost(node: SparkplugNode, type: MessageType): boolean {
+  return mayBeLost(node.sent.findLast((each) => each.type === type)!);
 }

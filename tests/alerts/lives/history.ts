@@ -88,8 +88,8 @@ export interface NodeLife extends Traits {
   readonly kind: "node";
   readonly bdSeq: "counts" | "always 0" | "Will is one ahead" | "Will is one behind";
   readonly datesWill: boolean;
-  /** The bridge's default buffer loses QoS 0 in an outage, and only `strict` keeps the order. */
-  readonly buffer: "default" | "kept" | "strict";
+  /** The default buffer, one with a size, or that of another bridge. */
+  readonly buffer: "default" | "kept" | "apart";
   readonly badQuality: number;
 }
 
@@ -230,7 +230,7 @@ function nodeLives(troubles: readonly Trouble[]): fc.Arbitrary<NodeLife> {
       "Will is one behind",
     ),
     datesWill: fc.boolean(),
-    buffer: oneOf("default", "kept", "strict"),
+    buffer: oneOf("default", "kept", "apart"),
     // These are the specification's code, and Ignition's for "not connected" and for an error.
     badQuality: oneOf(0, -2147483126, -1073741056),
     ...traits(troubles, "node"),
@@ -265,7 +265,7 @@ function rareLives(troubles: readonly Trouble[]): Life[] {
     clock: "keeps",
     bdSeq: "counts",
     datesWill: true,
-    buffer: "strict",
+    buffer: "apart",
     badQuality: 0,
     rounds: rounds(["boots", "dies"], round, ["hangs while connecting", "boots", "is noticed"]),
   }]);

@@ -50,10 +50,10 @@ const RULES = {
   // A rule may watch only the deaths, or all messages of a sender.
   dead_default_node: onDeath("NDEATH", "default/NDEATH/+"),
   dead_kept_node: onDeath("NDEATH", "kept/NDEATH/+"),
-  dead_strict_node: onDeath("NDEATH", "strict/+/+"),
+  dead_apart_node: onDeath("NDEATH", "apart/+/+"),
   dead_default_plc: onDeath("DDEATH", "default/DDEATH/+/+"),
   dead_kept_plc: onDeath("DDEATH", "kept/+/+/+"),
-  dead_strict_plc: onDeath("DDEATH", "strict/DDEATH/+/+"),
+  dead_apart_plc: onDeath("DDEATH", "apart/DDEATH/+/+"),
   hot: { table: "readings", value: "temp", above: LIMIT },
   hot_plc: { table: "edge", value: "temp", above: LIMIT },
 };
@@ -74,11 +74,10 @@ function bridges(port: number): object {
   const kept = ["status", "readings", "spBv1.0/kept"].map((root) => out(root, "16MiB"));
   return {
     usual: { ...link, client_id: "usual", topics: [...kept, out("spBv1.0/default"), out("marks")] },
-    strict: {
+    apart: {
       ...link,
-      client_id: "strict",
-      topics: [out("spBv1.0/strict", "16MiB")],
-      strict_sparkplug_order: true,
+      client_id: "apart",
+      topics: [out("spBv1.0/apart", "16MiB")],
     },
   };
 }

@@ -38,8 +38,7 @@ const SITUATIONS: Readonly<Record<string, (truth: Truth) => boolean>> = {
   ),
   "a node that died after a lost birth": ofNode(true, (node) => {
     const births = node.sent.filter(({ type }) => type === "NBIRTH");
-    return node.life.buffer === "default" && node.life.bdSeq === "counts" && births.length > 1 &&
-      hasOutage(births.at(-1)!.trouble);
+    return node.life.bdSeq === "counts" && births.length > 1 && isFull(births.at(-1)!.trouble);
   }),
   "a dead node that always sends bdSeq 0": ofNode(true, ({ life }) => life.bdSeq === "always 0"),
   "a dead node whose Will and birth differ": ofNode(true, ({ life }) => /one/.test(life.bdSeq)),

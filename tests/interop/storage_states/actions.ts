@@ -16,7 +16,7 @@ import { ConnectionEnded, type WireClient } from "../../support/wire.ts";
 
 export interface Scene {
   readonly site: FullSite;
-  /** The peer of a bridge for `down/#`, `live0/#` and `live1/#`, without `keep`. */
+  /** The peer of a bridge for `down/#` and `live0/#` to `live2/#`, without `keep`. */
   readonly relay: ScriptedPeer;
   readonly isFull: boolean;
   isFailing?: boolean;
@@ -201,7 +201,8 @@ const dies = (retain: boolean, options = {}): Action => async (scene, id) => {
 };
 
 const bridged = (qos: number): Action => (scene, id) => async () => {
-  await published(await mqtt(scene, ""), `live${qos}/${id}`, "1", { qos });
+  const publish = qos === 2 ? publishedTwice : published;
+  await publish(await mqtt(scene, ""), `live${qos}/${id}`, LARGE, { qos });
   await until(
     "the bridge",
     () => scene.relay.all("publish").some(({ topic }) => topic.endsWith(id)),
@@ -272,7 +273,8 @@ export const ACTIONS: Record<string, Action[]> = {
       await (await site.amqp()).send(amqp.publish(1, "amq.topic", topic.replace("/", "."), "1"));
     }),
   ),
-  "Publish at QoS 1 to a bridge": [bridged(1)],
+  "Publish at QoS 1 or 2 to a": [bridged(1), bridged(2)],
+  "Publish that while the link is down": [stores("cut", 1), stores("cut", 2)],
   "Publish at QoS 0 to a table": [atQos0("meter"), atQos0("up"), atQos0("status")],
   "Publish at QoS 0 to a channel": [atQos0("events"), atQos0("state")],
   "Publish at QoS 1 to durable sessions": [toSessions(true), toSessions(false)],

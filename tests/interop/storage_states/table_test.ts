@@ -61,6 +61,8 @@ async function runColumn(
   problem?: RegExp,
 ) {
   using relay = new ScriptedPeer();
+  using unreachable = new ScriptedPeer();
+  unreachable.open = false;
   await using site = await FullSite.start({
     ...storage,
     options: {
@@ -68,7 +70,11 @@ async function runColumn(
       ...storage.options,
     },
     bridges: {
-      relay: to(relay, [rule("in", "down/#"), rule("out", "live0/#"), rule("out", "live1/#")]),
+      relay: to(relay, [
+        rule("in", "down/#"),
+        ...[0, 1, 2].map((qos) => rule("out", `live${qos}/#`)),
+      ]),
+      cut: to(unreachable, [rule("out", "cut/#")]),
     },
   });
   await Promise.all([relay, site.peer].map((peer) => peer.got("subscribe", 1)));

@@ -17,6 +17,8 @@ export interface ReadChannel {
   readonly end: Offset;
   /** A bridge's buffer is trimmed only to save space, so what is still in memory may be sent. */
   readonly isBuffer?: true;
+  /** A buffer has given up the records below this offset for good, also those that are in memory. */
+  readonly yieldedBelow?: Offset;
 }
 
 /** A reader is owed nothing before `from`, and from there up to `to` only what these filters match. */
@@ -28,8 +30,12 @@ export interface ReadSection {
 }
 
 /** Returns true if retention has deleted the record, so that no copy in memory may be sent. */
-export function isTrimmed({ store, isBuffer }: ReadChannel, offset: Offset): boolean {
-  return offset < store.floor() && !isBuffer;
+export function isTrimmed(channel: ReadChannel, offset: Offset): boolean {
+  return offset < trimmedBelow(channel);
+}
+
+export function trimmedBelow({ store, isBuffer, yieldedBelow = 0 }: ReadChannel): Offset {
+  return isBuffer ? yieldedBelow : store.floor();
 }
 
 /**

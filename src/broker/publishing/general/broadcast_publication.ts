@@ -97,6 +97,14 @@ export class BroadcastPublication extends GeneralPublication {
     if (this.#goesAhead) this.#delivery.written(0, this.fromMemory);
   }
 
+  /** Local subscribers must not wait for a slow uplink. */
+  protected override awaitsPeers(): void {
+    const { qos, retain } = this.message;
+    const { retrying, storesFirst } = this.callback;
+    const mayGo = qos < 2 && !retain && this.logRow === undefined && !retrying && !storesFirst;
+    if (mayGo && !this.#goesAhead) this.#delivery.goAhead(0);
+  }
+
   protected answered(): void {
     if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
     this.#delivery.written(this.logRow?.offset ?? 0, this.fromMemory);
@@ -112,7 +120,7 @@ export class BroadcastPublication extends GeneralPublication {
     if (isUnwritable(failure)) return true;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
     return isOutage(failure) &&
-      copies.every(({ rows, unstored }) => rows.length === 0 || unstored !== undefined);
+      copies.every(({ rows, unstored, bypass }) => rows.length === 0 || unstored || bypass);
   }
 
   protected refused(passedOn: boolean): void {

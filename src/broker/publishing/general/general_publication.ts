@@ -12,7 +12,9 @@ import {
 } from "../../../storage/contract.ts";
 import { type BorrowedMessage, type Offset, recordSize } from "../../../storage/record.ts";
 import type { MemoryRecipient, Recipient } from "../../broadcast/log.ts";
+import { type Bypass, bypassesIn, resendOnceOpen, sendAll } from "../bypass.ts";
 import type { Release } from "../copies.ts";
+import { NOT_TRIED } from "../joint_write.ts";
 import type { ChannelRow, LogRow } from "../one_row.ts";
 import {
   type Accepted,
@@ -60,6 +62,9 @@ export abstract class GeneralPublication implements Backpressure {
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
   #release: Release | undefined;
+  /** Set if a write has failed that had nothing but copies with a bypass. */
+  #bypassed: { home: Provider; bypasses: Bypass[]; failure: StorageFailure } | undefined;
+  #awaitsBypass = false;
 
   constructor(
     protected readonly publisher: Pipeline,
@@ -69,6 +74,7 @@ export abstract class GeneralPublication implements Backpressure {
   ) {
     this.message = accepted.message;
     this.bytes = recordSize(accepted.message);
+    for (const copies of accepted.copies) copies.begun?.();
   }
 
   get fanOut(): number {
@@ -102,6 +108,8 @@ export abstract class GeneralPublication implements Backpressure {
   protected committed(_rows: readonly PublishRow[], _isLast: boolean): void {}
   protected logHasNoRoom(): void {}
   protected requiredStored(): void {}
+  /** Called when only the peers of bridges have yet to take the message. */
+  protected awaitsPeers(): void {}
   /** Delivers the message after the acknowledgement. */
   protected abstract answered(): void;
   /** If `passedOn` is true, the message is still sent to the connected subscribers. */
@@ -219,8 +227,42 @@ export abstract class GeneralPublication implements Backpressure {
 
   #alone(part: ProviderRows, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
-    const committed = () => this.#committed(rows);
-    this.#enter(home, rows, bytes, (failure) => this.#settled(part, write, failure), committed);
+    this.#enter(home, rows, bytes, (failure) => {
+      if (failure !== undefined && this.#entersBypass(part, failure)) this.#done(undefined);
+      else this.#settled(part, write, failure);
+    }, () => this.#committed(rows));
+  }
+
+  /** Returns true if the message can go on without these rows, once its other writes have succeeded. */
+  #entersBypass({ home, rows }: ProviderRows, failure: StorageFailure): boolean {
+    const { required, callback: { reached } } = this;
+    // The first publish of a failed joint write is being tried alone, and must not be overtaken.
+    if (failure === NOT_TRIED || required !== undefined && rows.includes(required)) return false;
+    const bypasses = bypassesIn(this.accepted.copies, home)
+      ?.filter(({ receiver }) => !reached?.has(receiver));
+    if (bypasses === undefined) return false;
+    this.#bypassed = { home, bypasses, failure };
+    return this.#awaitsBypass = bypasses.every((each) => each.enter(this.#isAwaited));
+  }
+
+  get #isAwaited(): boolean {
+    return this.message.qos > 0 || !this.callback.silentAtQos0;
+  }
+
+  #bypass(): void {
+    const { home, bypasses, failure } = this.#bypassed!;
+    const release = this.#release;
+    const sent = sendAll(bypasses, this.callback);
+    this.#pending++;
+    if (!this.#isAwaited) return this.#done(undefined);
+    this.awaitsPeers();
+    void sent.then((isTaken) => {
+      if (isTaken && release?.provider === home) {
+        release.copiedTo.push(home);
+        this.#enter(home, [release.row], 0, (failure) => this.#done(failure, home));
+      }
+      this.#done(isTaken ? undefined : failure, home);
+    });
   }
 
   #committed(rows: readonly PublishRow[]): void {
@@ -296,6 +338,10 @@ export abstract class GeneralPublication implements Backpressure {
       this.#afterLast?.();
       if (goesOn) return;
     }
+    if (this.#awaitsBypass) {
+      this.#awaitsBypass = false;
+      if (this.#failure === undefined) return this.#bypass();
+    }
     const { publisher, message } = this;
     if (this.#failure !== undefined) {
       const { topic, clientId } = message;
@@ -309,13 +355,13 @@ export abstract class GeneralPublication implements Backpressure {
         } else if (passedOn && (written || !needsRows)) copies.accepted();
         else copies.refused(written);
         // A Will is tried again, and would then be copied twice.
-        if (passedOn && !written && !this.callback.promised && isUnwritable(this.#failure)) {
-          copies.passedOn?.();
-        }
+        const mayPass = copies.bypass || !this.callback.promised && isUnwritable(this.#failure);
+        if (passedOn && !written && mayPass) copies.passedOn?.();
       }
-      if (this.#written.length > 0) this.callback.partlyStored?.();
+      if (this.#written.some((home) => this.#staysIn(home))) this.callback.partlyStored?.();
       const { callback, token } = this;
       publisher.failed(topic, clientId, callback, token, this.#failure, this.#failedIn!, passedOn);
+      if (this.#bypassed) resendOnceOpen(this.#bypassed.bypasses, this.#bypassed.home, callback);
       this.refused(passedOn);
       return;
     }
@@ -324,6 +370,12 @@ export abstract class GeneralPublication implements Backpressure {
     if (this.callback.taken !== undefined) this.#reportTaken();
     publisher.stored(this.accepted.channel, this.message, this.callback, this.token);
     this.answered();
+  }
+
+  /** A bridge's default buffer takes its copy of a refused publish back. */
+  #staysIn(home: Provider): boolean {
+    return bypassesIn(this.accepted.copies, home) === undefined ||
+      [this.required, this.logRow].some((row) => row && this.publisher.homeOf(row.store) === home);
   }
 
   #reportTaken(): void {
