@@ -160,7 +160,7 @@ Deno.test("a program that reads the database for long does not cost the broker i
   await until("a publish to be accepted", () => offer(camera, accepted, 100_000));
 });
 
-Deno.test("D8.15 a written max_bytes drops the oldest broadcasts on a small disk too", async () => {
+Deno.test("D8.70 an abandoned queue yields at a written max_bytes on a small disk too", async () => {
   await using disk = await SmallDisk.mount("16m");
   await using broker = await startOn(disk, { providerKeys: "max_bytes: 4MiB" });
   await leaveSession(broker);

@@ -55,22 +55,50 @@ export async function kept(broker: Listening, id: string, end: number): Promise<
   return numbers.length;
 }
 
-/**
- * A reader lags at a restart and stays away, while a channel fills storage with a `max_bytes` of 12 MiB.
- * The broker needs the channel `log`.
- */
-export async function assertRestoredBacklogYields(
+/** Publishes ever smaller messages until each size is refused. */
+export async function fill(
+  { port }: Listening,
+  topic: string,
+  sizes = [PICTURE, 2_000, 100],
+): Promise<void> {
+  using writer = await WireClient.connected(port, { keepAlive: 0 });
+  for (const bytes of sizes) {
+    const message = { topic, payload: "x".repeat(bytes), qos: 1, packetId: 1 };
+    do await writer.publish(message); while (!(await writer.expect("puback")).reasonCode);
+  }
+}
+
+/** Both of these need a `max_bytes` of 12 MiB, and the channel `log`. */
+export async function assertFullChannelEvictsNothing(
   broker: Listening,
   filter: string,
   restart: () => Promise<void>,
 ): Promise<void> {
+  await absent(broker, "x", filter);
+  await send(broker, "x", 80);
+  await fill(broker, "log/x");
+  using writer = await WireClient.connected(broker.port);
+  await writer.publish({ topic: "x", payload: "80".padEnd(PICTURE), qos: 1, packetId: 1 });
+  await writer.expectPuback(1, 0x97);
+  await restart();
+  assert.equal(await kept(broker, "x", 80), 80);
+}
+
+/** Resolves to the number of messages that the abandoned queue has lost. */
+export async function assertAbandonedQueueYields(
+  broker: Listening,
+  filter: string,
+  restart: () => Promise<void>,
+): Promise<number> {
   await absent(broker, "valve");
   await send(broker, "valve", 1, 10);
-  using _reader = await lagging(broker, "x", filter);
-  await send(broker, "x", 100);
+  await absent(broker, "x", filter);
+  await send(broker, "x", 220);
   await restart();
-  await send(broker, "log/x", 155);
+  await send(broker, "log/x", 100);
+  await fill(broker, "log/x");
   assert.equal(await kept(broker, "valve", 1), 1);
-  const count = await kept(broker, "x", 100);
-  assert.ok(count >= 65 && count <= 82, `${count} messages are left`);
+  const count = await kept(broker, "x", 220);
+  assert.ok(count >= 115 && count <= 126, `${count} messages are left`);
+  return 220 - count;
 }

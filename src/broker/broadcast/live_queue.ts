@@ -55,7 +55,9 @@ export const liveQueues = new SessionSlot<LiveQueue>();
 
 export function openLiveQueue(session: Session, context: Context): LiveQueue {
   if (liveQueues.of(session) === undefined) {
-    liveQueues.set(session, new LiveQueue(session, context));
+    const queue = new LiveQueue(session, context);
+    liveQueues.set(session, queue);
+    memoryFallbacks.set(session, queue);
   }
   return liveQueues.of(session)!;
 }
@@ -63,20 +65,6 @@ export function openLiveQueue(session: Session, context: Context): LiveQueue {
 function lose(reader: LogReader | undefined): void {
   reader?.lost();
   reader?.reportLoss();
-}
-
-/** Until its connection ends, the session gets from memory what the broadcast log has no room for. */
-export function fallBackOnMemory(session: Session): void {
-  memoryFallbacks.set(session, {
-    offer: (message) => {
-      const grant = session.grant(message);
-      if (grant === undefined) return;
-      if (session.link === undefined) return lose(logReaders.of(session));
-      const outgoing = new Outgoing(message);
-      outgoing.atOnce = true;
-      liveQueues.of(session)!.offer(outgoing, grant);
-    },
-  });
 }
 
 /**
@@ -101,6 +89,9 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
    */
   #held: QueuePoint | undefined;
   #loan: Loan | undefined;
+
+  /** True from a message that the log had no room for until the connection ends. */
+  #standsInForLog = false;
 
   constructor(private readonly session: Session, readonly context: Context) {
     session.outbox.addSource(this);
@@ -133,10 +124,6 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
   /** All deliveries before this place have left the queue. */
   get #taken(): number {
     return this.#waiting.peek()?.place ?? this.#added;
-  }
-
-  get #standsInForLog(): boolean {
-    return memoryFallbacks.of(this.session) !== undefined;
   }
 
   get #logEnd(): Offset {
@@ -181,6 +168,17 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     if (this.#held !== undefined && this.#taken >= this.#held.queued) return false;
     const waits = followsLog || message.retain || message.qos > 0 && this.#standsInForLog;
     return !waits || this.#logHasSent(logEnd);
+  }
+
+  /** Takes a message that the broadcast log has no room for. */
+  standIn(message: Message): void {
+    const grant = this.session.grant(message);
+    if (grant === undefined) return;
+    if (this.session.link === undefined) return lose(logReaders.of(this.session));
+    this.#standsInForLog = true;
+    const outgoing = new Outgoing(message);
+    outgoing.atOnce = true;
+    this.offer(outgoing, grant);
   }
 
   offer(outgoing: Outgoing<BorrowedMessage>, grant: SubscriptionGrant): void {
@@ -311,7 +309,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
       ? logReaders.of(this.session)
       : undefined;
     while (this.length > 0) if (this.#take().qos > 0) lose(owedBy);
-    memoryFallbacks.set(this.session, undefined);
+    this.#standsInForLog = false;
     this.#loan = undefined;
   }
 
@@ -320,5 +318,6 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     if (this.#held !== undefined || this.length > 0) return;
     this.session.outbox.removeSource(this);
     liveQueues.set(this.session, undefined);
+    memoryFallbacks.set(this.session, undefined);
   }
 }

@@ -45,7 +45,7 @@ export interface Recipient {
    */
   owe(owed: Owed, onlyForNow?: Message): void;
   /** Called when a message for the recipient is lost because storage is full. */
-  lost(): void;
+  lost?(): void;
   /** Raises the alert for such a message, once its publish is accepted. */
   reportLoss?(): void;
   /** Set while the recipient gets a message from memory if the log has no room for it. */
@@ -217,7 +217,7 @@ export class BroadcastLog implements Flushable {
         served.push(fromMemory);
         continue;
       }
-      recipient.lost();
+      recipient.lost?.();
       losers.push(recipient);
     }
     const losses = recipients.length - served.length;

@@ -19,11 +19,8 @@ import { admit, arrivesAtOnce, type MessageSource, send } from "../session/sendi
 /** A persistent session gets its reader before its first subscription. */
 export const logReaders = new SessionSlot<LogReader>();
 
-/**
- * A connection whose session found no room in storage has one. It could otherwise be sent no
- * broadcast at QoS 1 or 2 for as long as storage is full.
- */
-export const memoryFallbacks = new SessionSlot<MemoryRecipient>();
+/** The queue in memory, through which a connected session gets what the log has no room for. */
+export const memoryFallbacks = new SessionSlot<{ standIn(message: Message): void }>();
 
 /** Queues and sends the stored MQTT messages that wait for one persistent session, in order. */
 export class LogReader
@@ -210,7 +207,8 @@ export class LogReader
   }
 
   get fromMemory(): MemoryRecipient | undefined {
-    return this.session.link === undefined ? undefined : memoryFallbacks.of(this.session);
+    const queue = this.session.link && memoryFallbacks.of(this.session);
+    return queue && { offer: (message) => queue.standIn(message) };
   }
 
   get #due(): OwedList {

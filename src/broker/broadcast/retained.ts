@@ -346,11 +346,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     this.#copiedBytes = 0;
     this.#writing = true;
     const reader = logReaders.of(this.session)!;
-    const recipients: Recipient[] = [{
-      owe: (owed) => reader.oweCopy(owed),
-      lost: () => reader.lost(),
-      reportLoss: () => reader.reportLoss(),
-    }];
+    const recipients: Recipient[] = [{ owe: (owed) => reader.oweCopy(owed) }];
     const storing = copies.flatMap(({ shared }) => shared?.stored ?? []);
     if (storing.length === 0) return this.#submit(copies, recipients);
     void Promise.all(storing).then((failures) => {

@@ -52,13 +52,12 @@ export class AbsentQueues implements SpareData {
     );
     const freeable = freeableBeside(reading);
     const stored = log.store.bytes();
+    const wanted = bytes * stored / storage.queuedBytes;
     // If readers hold most of the log, a few commands for a sleeping device must not pay for them.
-    if (absent.reduce((sum, queue) => sum + freeable(queue), 0) >= stored / 2) {
-      const wanted = bytes * stored / storage.queuedBytes;
-      cutLargest(absent, freeable, () => wanted - storage.freeing, (queue, most) => {
-        while (queue.spareBytes > most) queue.yieldOldest();
-      });
-    }
+    const holdMost = () => absent.reduce((sum, queue) => sum + freeable(queue), 0) >= stored / 2;
+    cutLargest(absent, freeable, () => holdMost() ? wanted - storage.freeing : 0, (queue, most) => {
+      while (freeable(queue) > most) queue.yieldOldest();
+    });
     if (log.dirty || log.store.bytes() < stored || storage.freeing > 0) return log.flush();
     this.#pauseUntil = now + PAUSE_MS.least + PAUSE_MS.forEachQueue * all.length;
     return undefined;

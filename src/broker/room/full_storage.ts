@@ -6,7 +6,7 @@ import type { StorageRoom } from "./storage_room.ts";
 
 /**
  * Storage counts as full this far below the size at which it refuses publishes. Its measured size lags
- * behind, and sessions need room without any publish.
+ * behind, and only publishes wait for a deletion.
  */
 const MARGIN = { share: 1 / 16, mostBytes: 8 * 1024 * 1024 };
 
@@ -50,7 +50,7 @@ export class FullStorage {
     return this.#holders.values().reduce((sum, each) => sum + Math.max(0, this.#surplus(each)), 0);
   }
 
-  /** Makes room if storage is full. Publishes call it, and a start must. */
+  /** Makes room if storage is full. Writes call it, and a start must. */
   review(): void {
     const { provider } = this.storage;
     if (provider.publishAfter === undefined) return this.#freeAtOnce(0);

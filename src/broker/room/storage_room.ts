@@ -61,7 +61,7 @@ export class StorageRoom {
   /** `listener` runs in the middle of a write, where it may use only a memory provider. */
   onSubmit(listener: (bytes: number) => void): void {
     this.#listeners.push(listener);
-    this.provider.onSubmit ??= (bytes) => {
+    this.provider.sessions().onGrowth = this.provider.onSubmit = (bytes) => {
       for (const each of this.#listeners) each(bytes);
     };
   }

@@ -198,6 +198,8 @@ export type SessionRoom = "reserve";
 export interface SessionStore {
   /** Those of its provider. */
   readonly flushes?: Flushes | undefined;
+  /** Like `Provider.onSubmit`, before a write that may add to the sessions. */
+  onGrowth?: ((bytes: number) => void) | undefined;
   /**
    * Call it after `open`. It also repairs any state that a crash left incomplete.
    *

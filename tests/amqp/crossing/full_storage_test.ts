@@ -4,7 +4,6 @@ import { BROADCAST_LOG, StorageFailure } from "../../../src/storage/contract.ts"
 import { durableOn, left, subscribed, taken } from "../../support/clients.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpHouse, type AmqpHouseOptions } from "../support/house.ts";
-import { TX_COMMIT, TX_SELECT } from "../support/shortcuts.ts";
 
 const CHANNELS = "events: {type: append}\nsmall: {type: append, max_bytes: 1KiB}";
 const PERSISTENT = { properties: amqp.PERSISTENT };
@@ -58,7 +57,7 @@ async function withFullSessions(options: AmqpHouseOptions): Promise<AmqpHouse> {
 }
 
 for (const [where, options] of Object.entries({ apart: SESSIONS_APART, "with AMQP": {} })) {
-  Deno.test(`T20 a session's dropped copy stops no producer of a queue (stored ${where})`, async () => {
+  Deno.test(`T20 a session's copy without room stops only a producer that awaits an answer (stored ${where})`, async () => {
     await using house = await withFullSessions(options);
     using client = await house.client();
     await client.declare("orders", { durable: true });
@@ -66,18 +65,19 @@ for (const [where, options] of Object.entries({ apart: SESSIONS_APART, "with AMQ
     const order = (channel: number, body: string, mandatory = false) =>
       amqp.publish(channel, "amq.topic", "orders.new", body, { ...PERSISTENT, mandatory });
     await client.send(order(1, "plain"), order(1, "mandatory", true));
-    await client.call(TX_SELECT, "tx.select-ok");
-    await client.send(order(1, "transaction"));
-    await client.call(TX_COMMIT, "commit-ok");
+    const bodies = ["plain", "mandatory"];
+    await client.call(amqp.qos(1, 0), "qos-ok");
     await client.openChannel(2);
-    await client.call(amqp.confirmSelect(2), "select-ok");
-    await client.call(order(2, "confirmed"), "ack");
-
-    const bodies = ["plain", "mandatory", "transaction", "confirmed"];
     assert.deepEqual(await client.drain("orders", 2), bodies);
     assert.equal(house.amqp.host.alarm.reason, undefined);
     assert.equal(house.house.counters.sessionDeliveriesDropped.get("storage_full"), bodies.length);
     assert.ok(house.house.log.lines.some(({ msg }) => msg.startsWith("the session store is full")));
+
+    await client.call(amqp.confirmSelect(2), "select-ok");
+    await client.send(order(2, "confirmed"));
+    let answer;
+    do answer = await client.next(); while (answer.name === "blocked");
+    assert.equal(answer.name, "nack");
   });
 }
 

@@ -3,9 +3,6 @@
  * arrival at once, and lists what is still owed. It knows no protocol and does no waiting.
  */
 
-/** It counts for sessions and groups together what they have not noticed as dropped yet. */
-export const EVICTIONS = "saguin_deliveries_evicted_total";
-
 export type Qos = 0 | 1 | 2;
 
 /** A first topic level, and how the broker keeps what is published below it. */
@@ -283,14 +280,9 @@ export class Ledger {
         }
       }
     }
-    let evictions = this.counted.get(EVICTIONS) ?? 0;
     for (const [metric, messages] of dropped) {
       const counted = this.counted.get(metric) ?? 0;
-      const uncounted = Math.max(0, messages.length - counted);
-      if (uncounted <= evictions) {
-        evictions -= uncounted;
-        continue;
-      }
+      if (messages.length <= counted) continue;
       this.fail(
         `${messages.length} deliveries are missing and ${metric} has ${counted}`,
         messages[0],

@@ -1,4 +1,5 @@
 /** What holds for a wait, whatever it would delete. */
+import { fill } from "../../support/waiting_readers.ts";
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, StorageClosed, StorageFailure } from "../../../src/storage/contract.ts";
 import { LIMIT_NOTES } from "../../../src/storage/notes/rows.ts";
@@ -119,9 +120,7 @@ for (const provider of ["sqlite", "memory"]) {
     await subscribeAndLeave(server, "away", "news");
     await server.publish(...Array(300).fill(["news", "x".repeat(200)]));
     const waitingBytes = () => server.broker.providers.get("store").append(BROADCAST_LOG).bytes();
-    const whole = waitingBytes();
-    // Records fill the provider, and then evict just enough of the waiting messages.
-    while (waitingBytes() === whole) await server.publish(["c0/a", "x".repeat(4_000)]);
+    await fill(server, "c0/a", [4_000, 100]);
     await server.restart();
     const left = waitingBytes();
     await server.reload({ delayDeletions: undefined });

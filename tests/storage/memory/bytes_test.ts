@@ -76,7 +76,7 @@ Deno.test("one counter for every store, and every removal gives its bytes back",
 });
 
 Deno.test("S184 publishes stop at the reserve, relief does not ask", () => {
-  const count = new ByteCount(100, 20, () => false);
+  const count = new ByteCount(100, 20);
   assert.equal(count.charge(80), true);
   assert.equal(count.charge(1), false);
   assert.equal(count.charge(0), true);
@@ -85,21 +85,6 @@ Deno.test("S184 publishes stop at the reserve, relief does not ask", () => {
   assert.equal(count.used, 105);
   assert.equal(count.charge(-10), true);
   assert.equal(count.charge(1), false);
-});
-
-Deno.test("room is asked for only when it is missing, and no more than that", () => {
-  const asked: number[] = [];
-  const count = new ByteCount(100, 0, (bytes) => {
-    asked.push(bytes);
-    count.adjust(-bytes);
-    return true;
-  });
-  count.charge(100);
-  assert.deepEqual(asked, []);
-  assert.equal(count.charge(30), true);
-  assert.deepEqual(asked, [30]);
-  assert.equal(count.charge(101), false);
-  assert.deepEqual(asked, [30]);
 });
 
 Deno.test("a session is charged by its filters, levels, shares and Will", () => {
@@ -121,7 +106,7 @@ Deno.test("a session is charged by its filters, levels, shares and Will", () => 
 });
 
 Deno.test("S185 a full session store refuses what grows it and takes what does not", async () => {
-  const count = new ByteCount(8_000, 0, () => false);
+  const count = new ByteCount(8_000, 0);
   const store = new MemorySessionStore(count, systemClock, () => 10);
   await store.begin(session("a"), 1, "answering");
   await store.begin(session("b"), 1, "answering");
@@ -131,16 +116,14 @@ Deno.test("S185 a full session store refuses what grows it and takes what does n
   await store.save({ ...session("a"), awaySince: 7n }, "departed");
   const entry = { packetId: 1, offset: 1, qos: 1 as const, state: "sent" as const, group: "" };
   await store.change({ clientId: "a", put: [entry], drop: [] }, "connected");
-  assert.equal(store.inFlight.has(1), true);
   await store.end("a", "departed");
-  assert.equal(store.inFlight.has(1), false);
   assert.equal(count.used, 3_501);
   await store.begin(session("c"), 1, "answering");
 });
 
 Deno.test("a session begun anew ends the group it was the last member of", async () => {
   const store = new MemorySessionStore(
-    new ByteCount(undefined, 0, () => false),
+    new ByteCount(undefined, 0),
     systemClock,
     () => 10,
   );

@@ -132,7 +132,7 @@ Deno.test("S185 endings and acknowledgements of a full provider go into the rese
     }, { maxBytes: 60 * 4096, reserveBytes: 8 * 4096 })
   ));
 
-Deno.test("a full file takes room from the oldest of the broadcast log, sparing what is on a wire", () =>
+Deno.test("a full file takes no room from the broadcast log", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const log = provider.append(BROADCAST_LOG);
@@ -141,18 +141,11 @@ Deno.test("a full file takes room from the oldest of the broadcast log, sparing 
       for (let i = 0; i < 30; i++) {
         await publish(provider, appendRow(log, message("t", new Uint8Array(2500))));
       }
-      const put = [{ packetId: 1, offset: 2, qos: 1 as const, state: "sent" as const, group: "" }];
-      await sessions.change({ clientId: "a", put, drop: [] }, "connected");
       const store = provider.append("readings");
       let kept = 0;
       const bytes = new Uint8Array(2500);
       while (await publish(provider, appendRow(store, message("t", bytes))) === undefined) kept++;
-      assert.ok(kept > 30, `${kept}`);
-      const left = await log.readFrom(log.floor(), 100, 1e6);
-      assert.ok(!left.belowFloor);
-      assert.deepEqual(left.records.map((record) => record.offset), [2]);
-      assert.deepEqual([log.floor(), log.next(), log.bytes()], [2, 31, 2500 + 37]);
-      // The group that displaced it took its offsets without a hole.
+      assert.deepEqual([log.floor(), log.next(), log.bytes()], [1, 31, 30 * (2500 + 37)]);
       assert.equal(store.next(), kept + 1);
     }, { maxBytes: 68 * 4096, reserveBytes: 8 * 4096 })
   ));

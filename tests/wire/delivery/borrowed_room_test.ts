@@ -9,7 +9,7 @@ import {
   subscribed,
   takenAll,
 } from "../../support/clients.ts";
-import { House, overBoth, text } from "../../support/house.ts";
+import { House, text } from "../../support/house.ts";
 import { publishNumbered } from "../../support/numbered.ts";
 
 const MIB = 1024 * 1024;
@@ -88,26 +88,7 @@ Deno.test("the largest borrower loses first, and an ended session returns its ro
   assert.equal(borrowed(house), 0);
 });
 
-overBoth("at max_bytes, borrowed room costs no other session a message, and no channel its room", {
-  snapshots: true,
-  providerKeys: "max_bytes: 16MiB",
-  channels: "log: {type: append}",
-}, async (house) => {
-  for (const id of ["valve", "a", "b"]) await absent(house, id);
-  await send(house, "valve", 10, 10);
-  for (let round = 0; round < 20; round++) {
-    for (const id of ["a", "b"]) await send(house, id, 8, PICTURE, 8 * round);
-    await house.time.pass(250);
-  }
-  await house.restart();
-  assert.ok(borrowed(house) > 2 * MIB);
-  await send(house, "log/x", 240);
-  assert.deepEqual([borrowed(house), house.counters.deliveriesEvicted], [0, 0]);
-  await gets(house, "valve", 0, 10);
-  await gets(house, "a", 140, 160);
-});
-
-Deno.test("abandoned queues that grow after each of many restarts evict nothing", async () => {
+Deno.test("abandoned queues that grow after each of many restarts cost no other a message", async () => {
   await using house = await House.open({ providerKeys: "max_bytes: 16MiB" });
   for (const id of ["valve", "a"]) await absent(house, id);
   await absent(house, "member", "$share/g/b");
@@ -115,7 +96,6 @@ Deno.test("abandoned queues that grow after each of many restarts evict nothing"
   await send(house, "valve", 10, 10);
   for (let round = 0; round < 5; round++) {
     for (const topic of ["a", "b"]) await send(house, topic, 40);
-    assert.equal(house.counters.deliveriesEvicted, 0);
     await house.restart();
   }
   await gets(house, "valve", 0, 10);
@@ -166,7 +146,7 @@ Deno.test("a restored burst that is larger than the budget arrives whole", async
   await gets(house, "x", 0, 120);
 });
 
-Deno.test("what an abandoned queue gathers after a start evicts nothing at max_bytes", async () => {
+Deno.test("what an abandoned queue gathers after a start costs no other a message", async () => {
   for (const options of [{}, { limits: "borrow_queue_room: false" }]) {
     await using before = await House.open({ ...options, providerKeys: "max_bytes: 8MiB" });
     for (const id of ["valve", "x"]) await absent(before, id);
@@ -177,7 +157,6 @@ Deno.test("what an abandoned queue gathers after a start evicts nothing at max_b
       await send(house, "x", 8);
       await house.time.pass(250);
     }
-    assert.equal(house.counters.deliveriesEvicted, 0);
     await gets(house, "valve", 0, 10);
   }
 });

@@ -7,8 +7,6 @@ import {
   nothingMore,
   published,
   publishedTwice,
-  readerOn,
-  storedFirst,
   subscribed,
   taken,
 } from "../../support/clients.ts";
@@ -57,78 +55,6 @@ overBoth(
   },
   ["sqlite"],
 );
-
-overBoth(
-  "D8.15 a full log gives up its oldest, spares what is on a wire, and refuses no publisher",
-  {
-    providerKeys: "max_bytes: 600KiB",
-    limits: "max_message_size: 64KiB\nsession_queue_bytes: 4MiB",
-  },
-  async (house) => {
-    const connected = await durableOn(house, "c", "t/#", { properties: { receiveMaximum: 1 } });
-    const away = await durableOn(house, "a", "t/#");
-    away.close();
-    await house.away("a");
-    using writer = await house.client({ clientId: "w" });
-    const payload = "x".repeat(20_000);
-    await published(writer, "t/0", payload);
-    const inFlight = await connected.expectPublish("t/0");
-    await house.time.pass(200);
-    await house.settled();
-    for (let i = 1; i <= 60; i++) await published(writer, `t/${i}`, payload);
-    // The log yields to everything else: a retained value finds room too.
-    await published(writer, "other", payload, { retain: true });
-    // The loss shows before the session returns, which may be after a restart.
-    const evicted = house.counters.deliveriesEvicted;
-    const warning =
-      "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
-    assert.equal(house.lines(warning).length, 1);
-    const { client } = await durable(house, "a");
-    const topics: number[] = [];
-    while (topics[topics.length - 1] !== 60) {
-      topics.push(Number((await taken(client)).topic.slice(2)));
-    }
-    assert.equal(topics[0], 0, "what is on another's wire was spared");
-    const rest = topics.slice(1);
-    assert.ok(rest.length < 59, `all ${rest.length} fit`);
-    assert.deepEqual(rest, [...rest].sort((a, b) => a - b));
-    assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 60 - rest.length);
-    assert.ok(evicted >= 2 * (60 - rest.length) && evicted < 2 * 60, `${evicted} were counted`);
-    await connected.puback(inFlight.packetId);
-    const next = await taken(connected);
-    assert.ok(Number(next.topic.slice(2)) > 1);
-    client.close();
-    connected.close();
-  },
-);
-
-test("D8.15 a broadcast for which the log has no room at all is lost to absent sessions, and answered 0x00", async (house) => {
-  const client = await durableOn(house, "a", "t/#");
-  await storedFirst(house, "t/#");
-  using live = await readerOn(house, "l", "t/#");
-  using writer = await house.client({ clientId: "w" });
-  house.faults.refuse("submit", "full", 1);
-  await published(writer, "t/x", "lost to the absent one");
-  await taken(live, "t/x", "lost to the absent one");
-  await taken(client, "t/x", "lost to the absent one");
-  assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 1);
-  const warning =
-    "the session store is full; messages on ordinary topics are not queued for durable sessions and shared subscriptions";
-  assert.equal(house.lines(warning).length, 1);
-  // A retained one is refused for its own room only.
-  house.faults.refuse("submit", "full", 1);
-  await published(writer, "t/r", "retained", { retain: true });
-  using later = await readerOn(house, "x", "t/r");
-  await taken(later, "t/r", "retained");
-  await taken(client, "t/r", "retained");
-  house.faults.refuse("submit", "full", 2);
-  await writer.publish({ topic: "t/r", payload: "no", qos: 1, retain: true, packetId: 70 });
-  await writer.expectPuback(70, 0x97);
-  house.faults.refuse("submit", "failed", 1);
-  await writer.publish({ topic: "t/x", payload: "no", qos: 1, packetId: 71 });
-  await writer.expectPuback(71, 0x83);
-  client.close();
-});
 
 test(
   "a message is not kept for a session or a group that ended while it was being stored",

@@ -37,40 +37,6 @@ async function nothingAfterRestart(house) {
   await nothingMore(client);
 }
 
-for (const filter of ["plain", "$share/g/plain"]) {
-  overBoth(`D8.52 evicted messages of ${filter} get their PUBREL after restarts`, {
-    ...CONFIG,
-    limits: "max_message_size: 32KiB\nsession_queue_bytes: 16MiB",
-    providerKeys: "max_bytes: 512KiB",
-  }, async (house) => {
-    const first = await durableOn(house, "a", filter, { qos: 2 });
-    await left(first);
-    await house.away("a");
-    using writer = await house.client({ clientId: "w" });
-    while (house.counters.deliveriesEvicted === 0) {
-      await publishedTwice(writer, "plain", "x".repeat(10_000));
-    }
-    using silent = (await durable(house, "a")).client;
-    const held = (await unanswered(house, silent)).map(({ packetId }) => packetId);
-
-    await house.restart();
-    await house.restart();
-    const { client: back } = await durable(house, "a");
-    const again = await unanswered(house, back);
-    assert.deepEqual(again.map(({ packetId }) => packetId), held);
-    assert.equal(again[0].type, "pubrel");
-    for (const { type, packetId } of again) {
-      if (type === "publish") {
-        await back.pubrec(packetId);
-        await back.expectPubrel(packetId);
-      }
-      await back.pubcomp(packetId);
-    }
-    await left(back);
-    await nothingAfterRestart(house);
-  });
-}
-
 async function storeSession(house) {
   house.faults.clear();
   await house.time.pass(1_000);
@@ -93,9 +59,12 @@ for (
     await subscribed(client, filter, 2);
     if (stored === "before") await storeSession(house);
     using writer = await house.client({ clientId: "w" });
-    const publish = (payload) => {
-      if (topic === "plain") house.faults.refuse("release", "full", 1);
-      return publishedTwice(writer, topic, payload);
+    // Of ordinary messages, only one that awaits no answer goes on without the log.
+    const publish = async (payload) => {
+      if (topic !== "plain") return await publishedTwice(writer, topic, payload);
+      const device = await house.client({ will: { topic, payload, qos: 2 } });
+      house.faults.refuse("submit", "full", 1);
+      device.close();
     };
     await publish("finished");
     await taken(client, topic, "finished");

@@ -58,7 +58,7 @@ overBoth(
 );
 
 overBoth(
-  "D8.15 old broadcasts make room for new sessions",
+  "D8.70 an abandoned queue makes room for new sessions",
   { providerKeys: "max_bytes: 600KiB", limits: "max_message_size: 16KiB" },
   async (house) => {
     const away = await durableOn(house, "away", "t");
@@ -66,18 +66,18 @@ overBoth(
     using writer = await house.client();
     for (let i = 0; i < 80; i++) await published(writer, "t", "x".repeat(10_000));
     const will = { topic: "gone", payload: "x".repeat(10_000), qos: 1 };
-    for (let i = 0; i < 20; i++) {
+    for (let i = 0; i < 12; i++) {
       const options = { will: { ...will, properties: { willDelay: 3_600 } } };
       (await durable(house, `new${i}`, options)).client.close();
     }
     await house.settled();
-    assert.equal(house.rows("SELECT count(*) AS n FROM sessions")[0].n, 21);
+    assert.equal(house.rows("SELECT count(*) AS n FROM sessions")[0].n, 13);
   },
   SQLITE,
 );
 
 overBoth(
-  "D8.15 a value whose copy for a shared subscription finds no room is stored, and the loss counted",
+  "D8.15 a value whose copy for a shared subscription finds no room is refused",
   { channels: "values: {type: latest}" },
   async (house) => {
     const member = await durableOn(house, "member", "$share/g/values/#");
@@ -85,9 +85,10 @@ overBoth(
     using reader = await readerOn(house, "reader", "values/#");
     using writer = await house.client();
     house.faults.refuse("submit", "full", 1);
+    await writer.publish({ topic: "values/t", payload: "refused", qos: 1, packetId: 1 });
+    await writer.expectPuback(1, 0x97);
     await published(writer, "values/t", "kept");
     await taken(reader, "values/t", "kept");
-    assert.equal(house.counters.sharesDropped.get("storage_full"), 1);
   },
 );
 

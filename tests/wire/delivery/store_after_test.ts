@@ -321,10 +321,10 @@ Deno.test("what waits is bounded, and counts as memory", async () => {
   assert.deepEqual(day.ways, { stored_late: 2, stored: 1 });
 });
 
-Deno.test("a failed late write refuses the publish, but max_bytes does not", async () => {
+Deno.test("a failed late write refuses the publish", async () => {
   await using day = await Day.open();
   const { house, hub, device } = day;
-  for (const [kind, code] of [["failed", 0x83], ["disk", 0x97], ["full", 0]] as const) {
+  for (const [kind, code] of [["failed", 0x83], ["disk", 0x97], ["full", 0x97]] as const) {
     house.faults.refuse("submit", kind, 1);
     const id = await day.send(kind);
     const { packetId } = await hub.expectPublish("t/x", kind);
@@ -335,7 +335,6 @@ Deno.test("a failed late write refuses the publish, but max_bytes does not", asy
     await house.time.pass(1_000);
     for (let i = 0; i < 2; i++) assert.equal(await day.exchange(0), "direct");
   }
-  assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 1);
 });
 
 Deno.test("a message that anything else keeps, or that an absent session is owed, is stored first", async () => {

@@ -3,16 +3,8 @@ import assert from "node:assert/strict";
 import { memory } from "../../../src/platform/memory/account.ts";
 import { subscribed } from "../../support/clients.ts";
 import { House, overBoth, testsWith } from "../../support/house.ts";
-import {
-  absent,
-  assertRestoredBacklogYields,
-  kept,
-  lagging,
-  PICTURE,
-  send,
-} from "../../support/waiting_readers.ts";
+import { absent, kept, lagging, PICTURE, send } from "../../support/waiting_readers.ts";
 
-const MIB = 1024 * 1024;
 const BOUNDED = {
   snapshots: true,
   providerKeys: "max_bytes: 12MiB",
@@ -30,55 +22,7 @@ function causes(house: House): string[] {
     .map((words) => words.replace(/^\d+ messages? to /, ""));
 }
 
-const OF_STORAGE = ["a lack of spare storage (max_bytes)"];
 const OF_MEMORY = ["a lack of memory (limits.memory)"];
-
-function usedShare(house: House): number {
-  const { bytes, freeBytes = 0 } = house.providers.get("store").statistics();
-  return (bytes - freeBytes) / (12 * MIB);
-}
-
-for (const [filter, site] of [["x", BOUNDED], [SHARE, BOUNDED], ["x", UNBORROWED]]) {
-  const name = `the restored backlog of ${filter}, ${site === BOUNDED ? "with" : "without"} loans,`;
-  overBoth(`D8.70 ${name} yields what a channel needs`, site, async (house) => {
-    await assertRestoredBacklogYields(house, filter, () => house.restart());
-    assert.deepEqual([causes(house), house.counters.deliveriesEvicted], [OF_STORAGE, 0]);
-  });
-}
-
-for (const site of [BOUNDED, UNBORROWED]) {
-  const name = `${site === BOUNDED ? "with" : "without"} loans`;
-  overBoth(
-    `D8.70 a restored backlog is whole until evictions are near, ${name}`,
-    site,
-    async (house) => {
-      using _reader = await lagging(house, "x");
-      await send(house, "x", 100);
-      await house.restart();
-      await send(house, "log/x", 125);
-      assert.equal(await kept(house, "x", 100), 100);
-      assert.equal(house.broker.context.bursts.room.restored.size, 0);
-    },
-    ["memory"],
-  );
-}
-
-overBoth("D8.70 a large max_message_size cuts a backlog in memory only for a large message", {
-  ...BOUNDED,
-  providerKeys: "max_bytes: 16MiB",
-  limits: "max_message_size: 4MiB",
-}, async (house) => {
-  await absent(house, "valve");
-  await send(house, "valve", 1, 10);
-  using _reader = await lagging(house, "x");
-  await send(house, "x", 190);
-  await house.restart();
-  await send(house, "log/x", 1);
-  assert.deepEqual(causes(house), []);
-  await send(house, "log/x", 1, 4_000_000);
-  assert.deepEqual([causes(house), house.counters.deliveriesEvicted], [OF_STORAGE, 0]);
-  assert.equal(await kept(house, "valve", 1), 1);
-}, ["memory"]);
 
 test("D8.70 a reader that is back keeps its restored backlog on tight storage", async (house) => {
   using _reader = await lagging(house, "x");
@@ -89,53 +33,6 @@ test("D8.70 a reader that is back keeps its restored backlog on tight storage", 
   await send(house, "log/x", 40);
   assert.equal(await kept(house, "x", 200), 200);
 });
-
-test("D8.70 a start on full storage makes room before the first write", async (house) => {
-  await absent(house, "valve");
-  await send(house, "valve", 1, 10);
-  using _reader = await lagging(house, "x");
-  await send(house, "x", 249);
-  await house.restart();
-  await send(house, "log/x", 2, 60_000);
-  assert.equal(house.counters.deliveriesEvicted, 0);
-  assert.equal(await kept(house, "valve", 1), 1);
-});
-
-test("D8.70 the largest restored backlog yields first, and a shared message counts once", async (house) => {
-  using _small = await lagging(house, "small");
-  using _large = await lagging(house, "x");
-  await send(house, "small", 40);
-  using _twin = await lagging(house, "twin", "+");
-  await send(house, "x", 100);
-  await house.restart();
-  await send(house, "log/x", 105);
-  await house.settled();
-  assert.ok(usedShare(house) > 0.9 && usedShare(house) < 0.94, `${usedShare(house)} is used`);
-  assert.equal(await kept(house, "small", 40), 40);
-});
-
-for (const filter of ["+", "$share/g/+"]) {
-  for (const own of [0, 100]) {
-    const does = own === 0 ? "is not cut in vain" : "still yields its own messages";
-    const name =
-      `D8.70 the restored backlog of ${filter} ${does} if a reader that is back holds others`;
-    overBoth(name, BOUNDED, async (house) => {
-      await absent(house, "valve", "valve/1");
-      await send(house, "valve/1", 1, 10);
-      using _reader = await lagging(house, "x");
-      using _twin = await lagging(house, "twin", filter);
-      await send(house, "x", 200 - own);
-      await send(house, "y", own, PICTURE, 200 - own);
-      await house.restart();
-      const properties = { sessionExpiry: 60, receiveMaximum: 1 };
-      using _back = await house.client({ clientId: "x", cleanStart: false, properties });
-      await send(house, "log/x", own === 0 ? 40 : 60);
-      assert.equal(house.counters.deliveriesEvicted, 0);
-      const count = await kept(house, "twin", 200);
-      assert.ok(own === 0 ? count >= 194 : count > 60 && count < 100, `${count} are kept`);
-    }, ["memory"]);
-  }
-}
 
 overBoth(
   "a restored queue that has caught up gets no burst buffer while its reader is away",
@@ -183,55 +80,6 @@ test("a stop that disconnects a reader does not cut its restored backlog", async
 });
 
 for (const filter of ["x", SHARE]) {
-  test(`D8.71 a restored loan of ${filter} is returned before half is used`, async (house) => {
-    // The reader was connected at an earlier stop, and has not been back.
-    using _reader = await lagging(house, "x", filter);
-    await house.restart(1_000);
-    await send(house, "x", 60);
-    await house.restart(1_000);
-    await send(house, "log/x", 90);
-    await house.settled();
-    assert.deepEqual(causes(house), OF_STORAGE);
-    assert.ok(usedShare(house) < 0.5, `${usedShare(house)} is used`);
-  });
-
-  overBoth(`D8.70 a restored burst of ${filter} is no loan`, BOUNDED, async (house, provider) => {
-    using _reader = await lagging(house, "x", filter);
-    await send(house, "x", 60);
-    await using killed = provider === "sqlite" ? await house.killed(1_000) : undefined;
-    await house.restart(1_000);
-    for (const started of killed ? [killed, house] : [house]) {
-      await send(started, "log/x", 90);
-      assert.equal(await kept(started, "x", 60), 60);
-    }
-  });
-
-  test(`D8.70 nor is one of ${filter} that went on growing after its reader left`, async (house) => {
-    const reader = await lagging(house, "x", filter);
-    await send(house, "x", 25);
-    reader.close();
-    await house.away("x");
-    await house.time.pass(1);
-    await send(house, "x", 35, PICTURE, 25);
-    await house.restart(1_000);
-    await send(house, "log/x", 90);
-    assert.equal(await kept(house, "x", 60), 60);
-  });
-}
-
-for (const filter of ["x", SHARE]) {
-  test(`the alert blames max_bytes if it lets ${filter} borrow nothing`, async (house) => {
-    await absent(house, "x", filter);
-    await send(house, "log/x", 130);
-    await send(house, "x", 25);
-    assert.deepEqual(causes(house), OF_STORAGE);
-    const { fields } = house.log.lines.find(({ msg }) => msg.includes("queue is full; its oldest"));
-    assert.deepEqual(
-      [fields.shortage, fields.remedy],
-      ["low_storage", "raise the provider's max_bytes"],
-    );
-  });
-
   Deno.test(`D8.72 ${filter} gives a disk what it lacks once, and the alert blames the disk`, async () => {
     await using house = await House.open();
     await absent(house, "x", filter);
@@ -250,6 +98,17 @@ for (const filter of ["x", SHARE]) {
     assert.equal(await kept(house, "x", 60), 53);
   });
 }
+
+Deno.test("D8.72 a disk that a channel has filled costs a queue nothing", async () => {
+  await using house = await House.open({ channels: BOUNDED.channels });
+  await absent(house, "x");
+  await send(house, "x", 60);
+  await send(house, "log/x", 100);
+  const value = { free: 0, lacking: 5 * PICTURE };
+  Object.defineProperty(house.providers.get("store"), "diskRoom", { value });
+  await house.time.pass(3_000);
+  assert.equal(await kept(house, "x", 60), 60);
+});
 
 /** Opens a broker whose disk always has so much free that queues may borrow 2 MB of it. */
 async function onSmallDisk(): Promise<House> {

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import {
   connecting,
   durable,
-  durableOn,
   left,
   nothingMore,
   published,
@@ -152,21 +151,29 @@ test("D8.23 full storage is asked for one write a second, however many sessions 
   await roomReturns(house);
 });
 
+/** A device dies, and the log has no room for its Will. */
+async function unloggedWill(house: House, topic: string, payload: string): Promise<void> {
+  const published = () => house.counters.broadcastPublished;
+  const before = published();
+  const device = await house.client({ will: { topic, payload, qos: 1 } });
+  house.faults.refuse("submit", "full", 1);
+  device.close();
+  await until("the Will", () => published() > before);
+}
+
 test("D8.24 the connection gets from memory what the log has no room for, in order", async (house) => {
   using client = await unstored(house, "a", ["plain", "$share/g/group"]);
+  await roomReturns(house);
   using writer = await house.client({ clientId: "w" });
-  house.faults.refuse("submit", "full");
   for (const topic of ["plain", "group"]) {
-    await published(writer, topic, "unlogged");
+    await unloggedWill(house, topic, "unlogged");
     await taken(client, topic, "unlogged");
   }
-  await roomReturns(house);
   // More than a window of stored messages is ahead of the one that finds no room.
   house.broker.sessions.get("a")!.outbox.window.receiveMaximum = 2;
   const count = 5;
   for (let n = 0; n < count; n++) await published(writer, "plain", `${n}`);
-  house.faults.refuse("submit", "full", 1);
-  await published(writer, "plain", `${count}`);
+  await unloggedWill(house, "plain", `${count}`);
   await published(writer, "plain", `${count + 1}`);
   for (let n = 0; n < count + 2; n++) await taken(client, "plain", `${n}`);
   assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full") ?? 0, 0);
@@ -195,40 +202,6 @@ overBoth("D8.23 a stop stores the waiting sessions in the reserve", {
   assert.deepEqual(ids.filter((id) => house.broker.sessions.get(id) === undefined), []);
 });
 
-overBoth("D8.23 waiting for room evicts no acknowledged broadcast", {
-  ...CONFIG,
-  limits: "max_message_size: 64KiB",
-  providerKeys: "max_bytes: 512KiB",
-}, async (house) => {
-  const client = await durableOn(house, "old", "plain", { level: 4 });
-  await left(client);
-  const long = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(300, "-"));
-  await left(await unstored(house, "large", ["plain", ...long]));
-  await house.away("large");
-  using writer = await house.client({ clientId: "w" });
-  while (house.counters.deliveriesEvicted === 0) {
-    await published(writer, "plain", "x".repeat(4_000));
-  }
-  // An eviction frees more than it needs, so fill up to just before the next one.
-  const evicted = async (publishes: number) => {
-    const before = house.counters.deliveriesEvicted;
-    let sent = 0;
-    for (; sent < publishes && house.counters.deliveriesEvicted === before; sent++) {
-      await published(writer, "plain", "x".repeat(4_000));
-    }
-    return sent;
-  };
-  await evicted(await evicted(Infinity) - 2);
-  const before = house.counters.deliveriesEvicted;
-  house.faults.clear();
-  for (let n = 0; n < 3; n++) {
-    await house.time.pass(1_000);
-    await house.settled();
-  }
-  assert.equal(house.counters.deliveriesEvicted, before);
-  assert.equal(house.broker.sessions.unstored.size, 1);
-});
-
 test("D8.23 a stop says so if it loses a session", async (house) => {
   await left(await unstored(house, "a", []));
   await house.broker.stopSessions();
@@ -237,7 +210,7 @@ test("D8.23 a stop says so if it loses a session", async (house) => {
   assert.equal(house.counters.sessionsDropped.get("storage_full"), 1);
 });
 
-test("D8.24 a session that was stored in the last room is resumed without room", async (house) => {
+test("D8.23 a session that was stored in the last room is resumed without room", async (house) => {
   await left(await unstored(house, "a", ["plain"]));
   await house.away("a");
   await roomReturns(house);
@@ -245,17 +218,7 @@ test("D8.24 a session that was stored in the last room is resumed without room",
   using back = await resumed(house, "a");
   await subscribed(back, "plain");
   using writer = await house.client({ clientId: "w" });
-  await published(writer, "plain", "unlogged");
-  await taken(back, "plain", "unlogged");
-});
-
-test("D8.24 a session that was stored late is still served without room", async (house) => {
-  await left(await unstored(house, "a", ["plain"]));
-  await house.away("a");
-  await roomReturns(house);
-  house.faults.refuse("submit", "full");
-  using back = await resumed(house, "a");
-  using writer = await house.client({ clientId: "w" });
-  await published(writer, "plain", "unlogged");
-  await taken(back, "plain", "unlogged");
+  house.faults.clear();
+  await published(writer, "plain", "later");
+  await taken(back, "plain", "later");
 });

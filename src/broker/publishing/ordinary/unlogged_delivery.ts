@@ -66,8 +66,4 @@ export abstract class UnloggedDelivery implements Tracker, Recipient {
     if (this.entry === undefined) this.reader.pass(owed);
     else this.rows.log.adopt(this.entry, owed.offset);
   }
-
-  lost(): void {
-    this.reader.lost();
-  }
 }

@@ -18,6 +18,8 @@ import type { LoadedSessions } from "../requests/messages.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 
 export class DatabaseSessions implements SessionStore {
+  onGrowth: ((bytes: number) => void) | undefined;
+
   /**
    * `broadcastLog` caches each session's position. It is undefined if this database does not hold
    * that log.
@@ -55,6 +57,7 @@ export class DatabaseSessions implements SessionStore {
     end: readonly string[] = [],
   ): Promise<void> {
     const { clientId } = record;
+    this.onGrowth?.(0);
     const endsOnlyThose = this.flushes !== undefined;
     await this.writes.write(
       priority,
@@ -79,6 +82,7 @@ export class DatabaseSessions implements SessionStore {
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
   ): Promise<void> {
     const { found = [], end = [] } = groups ?? {};
+    this.onGrowth?.(0);
     return this.writes.write(
       priority,
       { op: "saveSession", record, found, end },
@@ -87,6 +91,7 @@ export class DatabaseSessions implements SessionStore {
   }
 
   resubscribe(change: SubscriptionChange, priority: Priority): Promise<void> {
+    this.onGrowth?.(0);
     return this.writes.write(priority, { op: "resubscribe", change }, change.clientId);
   }
 

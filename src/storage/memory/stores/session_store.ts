@@ -43,6 +43,7 @@ interface StoredGroup {
  * `$share`.
  */
 export class MemorySessionStore implements SessionStore {
+  onGrowth: ((bytes: number) => void) | undefined;
   #sessions = new Map<string, StoredSession>();
   #groups = new Map<string, StoredGroup>();
   /** The number of persistent sessions that subscribe to each `$share/` filter. */
@@ -243,6 +244,7 @@ export class MemorySessionStore implements SessionStore {
 
   #charge(bytes: number, room?: SessionRoom): Promise<void> | undefined {
     const { count } = this;
+    if (bytes > 0) this.onGrowth?.(bytes);
     if (count.charge(bytes, 0, room === "reserve" ? count.reserveBytes : 0)) return undefined;
     return Promise.reject(new StorageFailure("full", "the session provider is full"));
   }

@@ -1,6 +1,5 @@
 /** Runs the broker for a while under a bound that lets it drop broadcasts, and reads what it counted. */
 import { Metrics } from "../../../support/metrics.ts";
-import { EVICTIONS } from "../ledger.ts";
 import type { Run } from "../run.ts";
 
 /**
@@ -32,10 +31,8 @@ export async function underBound(
   // This is the first scrape of the process, so it is no older one that was kept.
   const metrics = Metrics.parse(await (await fetch(`${operations}/metrics`)).text());
   const names = ledger.destinations.flatMap(({ terms }) => terms.dropMetric ?? []);
-  for (const metric of new Set([...names, EVICTIONS])) {
-    const counted = metric === EVICTIONS
-      ? metrics.sum(metric)
-      : causes.reduce((sum, cause) => sum + metrics.sum(metric, { cause }), 0);
+  for (const metric of new Set(names)) {
+    const counted = causes.reduce((sum, cause) => sum + metrics.sum(metric, { cause }), 0);
     ledger.counted.set(metric, (ledger.counted.get(metric) ?? 0) + counted);
     ledger.step(`${metric} has ${counted}`);
   }

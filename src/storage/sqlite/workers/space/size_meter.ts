@@ -8,7 +8,7 @@ const TRANSACTIONS_PER_MEASURE = 16;
 
 /**
  * A database with `max_bytes` is also measured after this many published bytes. The broker uses the
- * size to decide whether a bridge may buffer more messages, so the size must be recent.
+ * size to decide whether storage is full, so the size must be recent.
  */
 const BYTES_PER_MEASURE = 32 * 1024;
 

@@ -460,7 +460,10 @@ export class SqliteWriter {
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
     const outcomes = this.#together(writes, yields, touched);
-    return { outcomes, counters: countersOf(touched), sizes: this.#sizes.ifDue() };
+    // Their size is not known here, and a large Will can fill many pages.
+    const mayBeLarge = writes.some(({ op }) => op === "beginSession" || op === "saveSession");
+    const sizes = this.#sizes.ifDue(mayBeLarge ? Infinity : 0);
+    return { outcomes, counters: countersOf(touched), sizes };
   }
 
   /**
