@@ -43,7 +43,7 @@ const RULES = [
   "silent_for: 6h",
   "value: battery, silent_for: 1d",
 ].map((rule, i) => `  rule${i}: {table: readings, ${rule}}`);
-const alerts = ["broker: true", "rules:", ...RULES].join("\n");
+const alerts = ["rules:", ...RULES].join("\n");
 
 await using running = new AsyncDisposableStack();
 const subjects: { readonly pid: number; readonly fleet: Fleet }[] = [];

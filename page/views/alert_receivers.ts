@@ -61,7 +61,7 @@ function receiverLine({ kind, name, connected, test }: AlertReceiver): Content {
 export function alertReceivers(rule?: string): Content {
   const answer = alertsStatusFeed();
   if (!answer.body) return waiting(answer);
-  const { enabled, broker, rules, receivers, receivers_total: total } = answer.body;
+  const { broker, rules, receivers, receivers_total: total } = answer.body;
   const isReceived = rules.find(({ name }) => name === rule)?.is_received ?? total > 0;
   return h(
     "div",
@@ -80,14 +80,14 @@ export function alertReceivers(rule?: string): Content {
         receivers.map(receiverLine),
         total > receivers.length && h("li", null, `${exact(total - receivers.length)} more`),
       ),
-      enabled && testLine(answer.body),
+      testLine(answer.body),
     ],
     !broker &&
       h(
         "p.warn",
         null,
-        "Without ",
-        code("alerts.broker"),
+        "With ",
+        code("alerts.broker: false"),
         ", the broker's own problems raise no alert, so a full disk reaches no phone.",
       ),
     phoneLines(answer.body),

@@ -107,7 +107,7 @@ function ruleLines(...rules: (SavedRule | undefined)[]): string {
   const indent = " ".repeat(column === undefined ? 4 : column - 1);
   const lines = rules.map((rule) => rule ? indent + ruleLine(rule) : "").join("");
   if (column !== undefined) return lines;
-  return `${state.me.alert_rules ? "" : "alerts:\n  broker: true\n"}  rules:\n${lines}`;
+  return `${state.me.alert_rules ? "" : "alerts:\n"}  rules:\n${lines}`;
 }
 
 /** A rule groups by one column, so it may cover more than the plot. */
@@ -191,13 +191,6 @@ function byHand(lines: string): Content {
     { key: "by-hand" },
     h("h3", null, "Or copy it into the configuration"),
     h("div.snippet", null, h("pre", null, lines)),
-    !state.me.alert_rules &&
-      h(
-        "p",
-        null,
-        code("broker: true"),
-        " adds alerts on the broker's own problems. Save does not.",
-      ),
     howToApply(),
   );
 }

@@ -54,43 +54,32 @@ function configuredNote({ configured }: PhoneOffer): Content {
   );
 }
 
-/** A file can have each key only once, so the lines for a key that it has go below that key. */
-function howToAdd(phone: PhoneOffer | undefined, needsBroker: boolean): Content {
-  const needsPhone = phone !== undefined;
-  const { files, bridges, alert_rules, config_file } = state.me;
+/** A file can have each key only once, so the lines go below `bridges` if it has that. */
+function howToAdd(phone: PhoneOffer): Content {
+  const { files, bridges, config_file } = state.me;
   const file = files ? code(files.configuration) : "the configuration file";
-  const parts = [
-    ...needsPhone ? [{ key: "bridges", lines: linesOf(phone), isThere: bridges }] : [],
-    ...needsBroker ? [{ key: "alerts", lines: "  broker: true\n", isThere: !!alert_rules }] : [],
-  ];
-  const atEnd = parts.map(({ key, lines, isThere }) => isThere ? "" : `${key}:\n${lines}`).join("");
+  const lines = linesOf(phone);
   return steps(
-    needsPhone && howToSubscribe(phone),
-    ...parts.map(({ key, lines, isThere }) =>
-      isThere &&
-      [
+    howToSubscribe(phone),
+    bridges
+      ? [
         "Write this under ",
-        code(key),
+        code("bridges"),
         " in ",
         file,
         ", indented like the keys there.",
         snippet(lines),
       ]
-    ),
-    atEnd !== "" && ["Add these lines at the end of ", file, ".", snippet(atEnd)],
+      : ["Add these lines at the end of ", file, ".", snippet(`bridges:\n${lines}`)],
     config_file ? howToReload() : startWithFile(),
   );
 }
 
-export function phoneLines({ broker, is_forwarded }: AlertsStatus): Content {
+export function phoneLines({ is_forwarded }: AlertsStatus): Content {
   // This answer may wait for storage, which must not hold up the list of receivers.
   const answer = feed<AlertsStatus>("phone", "alerts/status?phone=true", { everyMs: 5_000 });
   const phone = answer.body?.phone;
-  const shown = (needsBroker: boolean) =>
-    phone ? [configuredNote(phone), howToAdd(phone, needsBroker)] : waiting(answer);
-  if (!is_forwarded) return [h("h3", null, HEADING), shown(!broker)];
-  return [
-    !broker && howToAdd(undefined, true),
-    h("details", { key: "phone", id: "phone-lines" }, h("summary", null, HEADING), shown(false)),
-  ];
+  const shown = phone ? [configuredNote(phone), howToAdd(phone)] : waiting(answer);
+  if (!is_forwarded) return [h("h3", null, HEADING), shown];
+  return h("details", { key: "phone", id: "phone-lines" }, h("summary", null, HEADING), shown);
 }

@@ -213,7 +213,7 @@ paths:
     post:
       tags: [monitoring]
       summary: Publish a test on $SYS/alerts/_test.
-      description: It needs the same rights as deleting data. The status is 409 while alerts are off. Poll alerts/status for the outcome.
+      description: It needs the same rights as deleting data. Poll alerts/status for the outcome.
       responses:
         "200": {$ref: "#/components/responses/AlertsStatus"}
         "4XX": {$ref: "#/components/responses/Refused"}

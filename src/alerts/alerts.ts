@@ -186,9 +186,9 @@ export class Alerts {
   configure({ alerts, retained }: Configuration, routedSince: number): Promise<void> {
     const { journal, tables } = this;
     this.time.routedSince(routedSince);
-    tables.configure(alerts?.rules ?? []);
-    this.#lossNotes.configure(alerts?.broker === true);
-    if (!alerts?.broker) {
+    tables.configure(alerts.rules);
+    this.#lossNotes.configure(alerts.broker);
+    if (!alerts.broker) {
       this.#own?.close("alerts.broker was switched off");
       this.#own = undefined;
     } else {

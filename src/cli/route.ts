@@ -51,9 +51,7 @@ class RouteTable {
 
   /** Returns true if the broker stores what it publishes on these topics below `$SYS`. */
   stores(subject: string): boolean {
-    const { presence, alerts } = this.configuration;
-    return presence !== undefined && isPresence(subject) ||
-      alerts !== undefined && isAlert(subject);
+    return this.configuration.presence !== undefined && isPresence(subject) || isAlert(subject);
   }
 
   /** A topic gives one row. A filter gives one row for each matching channel, sorted by name. */

@@ -47,7 +47,7 @@ export interface Configuration extends Fields<"broker"> {
   readonly editsMark?: string;
   /** Those of the main file come first. */
   readonly values?: readonly ValueEntry[];
-  readonly alerts?: AlertsConfiguration;
+  readonly alerts: AlertsConfiguration;
   readonly bridges: readonly BridgeConfiguration[];
   /**
    * Sorted by name in UTF-16 code units, except that each queue is followed by its dead-letter

@@ -11,7 +11,7 @@ export class LossSite extends InProcessServer {
 
   /** @param alert the kind and the subject of the alert that the phone listens to */
   constructor(private readonly alert: string, options: ServerOptions) {
-    super({ alerts: "broker: true", ...options });
+    super(options);
   }
 
   /** Starts it with a further operator, `viewer`, who may not see client ids. */

@@ -31,9 +31,9 @@ interface SystemTopicSources {
 export class SystemTopics {
   /** True if `broker.presence` is written. Its topics are stored, so they are not served here. */
   hasPresence = false;
-  /** True if alerts are on. Their topics are stored too. */
+  /** True once alerts have started. Their topics are stored too. */
   hasAlerts = false;
-  /** True if only the edits file turns alerts on, which opens no other part of `$SYS`. */
+  /** True if the main file has no `alerts`. They then open no other part of `$SYS`. */
   areAlertsImplied = false;
   readonly #startedAt: number;
   /** Maps each `$SYS` topic to the value that was last sent to all its subscribers. */

@@ -12,7 +12,6 @@ import { ntfyTopicOf } from "./phone.ts";
 import { freeName, type SiteFiles } from "./site_files.ts";
 import {
   backupLines,
-  BROKER_ALERTS,
   CHECK_COMMAND,
   choicesOf,
   OWN_LOGINS,
@@ -50,7 +49,7 @@ export function changeSite(site: SiteFiles, wanted: SiteChoices): void {
         `Free port 9443, or give broker.operations these listeners with another port:\n${PAGE_LISTENERS}`;
     }
   }
-  const ownKeys = /^alerts\.broker$|^bridges\.phone\w*\.peer$/;
+  const ownKeys = /^bridges\.phone\w*\.peer$/;
   if (phone !== "" && !applies(site, { phone }, ownKeys, () => addPhone(site, phone))) {
     const shown = ntfyTopicOf(phone) ? phone : "YOUR-URL";
     byHand += `Write this below bridges:\n${phoneBridge(shown)}\n`;
@@ -130,8 +129,7 @@ function openPage(site: SiteFiles): void {
 function addPhone(site: SiteFiles, url: string): void {
   const { configuration } = site.valid();
   const present = phoneBridgeOf(configuration);
-  if (present !== undefined) site.main.set(["bridges", present.name, "peer"], url);
+  if (present !== undefined) return site.main.set(["bridges", present.name, "peer"], url);
   const name = freeName("phone", configuration.bridges.map(({ name }) => name));
-  const bridge = present === undefined ? `\nbridges:\n${phoneBridge(url, name)}` : "";
-  site.main.addMissing([], BROKER_ALERTS + bridge);
+  site.main.addMissing([], `bridges:\n${phoneBridge(url, name)}`);
 }

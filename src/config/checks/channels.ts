@@ -32,7 +32,6 @@ export function checkChannels(settings: Settings, findings: Findings): void {
     levels: settings.at("broker.limits.max_topic_levels"),
     length: settings.at("broker.limits.max_topic_length"),
     presence: settings.blocks.get("broker")?.blocks.has("presence") === true,
-    alerts: settings.blocks.has("alerts"),
   };
   for (const channel of settings.list("channels")) {
     const fault = nameFault(channel.name);
@@ -75,7 +74,6 @@ interface TopicBounds {
   readonly length: Setting | undefined;
   /** True if `broker.presence` is written, so that a channel may take its events. */
   readonly presence: boolean;
-  readonly alerts: boolean;
 }
 
 function checkFilter(
@@ -129,11 +127,9 @@ function plainFilterFault(filter: string, bounds: TopicBounds): string | undefin
   }
   if (filter.startsWith(PRESENCE_EVENTS)) {
     if (!bounds.presence) return "claims presence events, which are off; write broker.presence";
-  } else if (isAlert(filter)) {
-    if (!bounds.alerts) return "claims alerts, which are off; write alerts";
-  } else if (bounds.presence && isSystem(filter)) {
+  } else if (bounds.presence && isSystem(filter) && !isAlert(filter)) {
     return `claims more of $SYS than the presence events; begin it with ${PRESENCE_EVENTS}`;
-  } else if (first.startsWith("$")) {
+  } else if (first.startsWith("$") && !isAlert(filter)) {
     return "begins with $, which no channel can claim; write another level";
   }
   if (hasDeadLetterLevel(filter)) {

@@ -102,7 +102,7 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
   if (filter.startsWith("$share/")) {
     return "no topic begins with $share/; write the filter without $share and its group";
   }
-  if (settings.blocks.has("alerts") && intersects(filter, `${ALERTS}#`)) return undefined;
+  if (intersects(filter, `${ALERTS}#`)) return undefined;
   if ([PRESENCE_EVENTS, PRESENCE_STATES].some((start) => intersects(filter, `${start}#`))) {
     if (settings.blocks.get("broker")?.blocks.has("presence")) return undefined;
     return "nothing under $SYS is kept without broker.presence; write that, or another filter";

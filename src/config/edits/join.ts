@@ -55,9 +55,7 @@ export function* joinEdits(root: MapNode, readFile: ReadFile, findings: Findings
     const list = top.get(key);
     if (list?.form === "list" && list.items.length > 0) append(root, key, list);
   }
-  // Subscriptions, channels and ACL rules for alerts must not depend on whether a rule is saved.
-  const alerts = sectionAt(root, "alerts", place);
-  if (rules !== undefined) append(alerts, "rules", rules);
+  if (rules !== undefined) append(sectionAt(root, "alerts", place), "rules", rules);
   return true;
 }
 

@@ -21,7 +21,7 @@ import { descriptionsOf } from "./values.ts";
 
 export interface AlertsConfiguration extends Fields<"alerts"> {
   readonly rules: readonly AlertRule[];
-  /** Set if the main file has no `alerts`, and only the edits file turns them on. */
+  /** Set if the main file has no `alerts`. */
   readonly isImplied?: boolean;
 }
 
@@ -109,9 +109,8 @@ export function deviceNameIn(by: RuleColumn | undefined, text: string): string |
   return (by?.type ?? "TEXT") === "TEXT" ? text : numberMeant(text)?.toString();
 }
 
-export function resolveAlerts(settings: Settings): AlertsConfiguration | undefined {
-  const block = settings.blocks.get("alerts");
-  if (block === undefined) return undefined;
+export function resolveAlerts(settings: Settings): AlertsConfiguration {
+  const block = settings.block("alerts");
   const fields = fieldsOf(block, "alerts");
   const named = devicesOf(settings).filter(({ topics }) => topics.length > 0);
   const tables = new Map(
@@ -125,7 +124,13 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
     }),
   );
   const rules = block.list("rules").map((rule) => resolveRule(rule, tables, fields));
-  return { ...fields, rules, ...isSaved(settings, block) && { isImplied: true } };
+  return { ...fields, rules, ...!hasOwnAlerts(settings) && { isImplied: true } };
+}
+
+/** Returns true if the main file has the key `alerts`. */
+export function hasOwnAlerts(settings: Settings): boolean {
+  const block = settings.block("alerts");
+  return block.written && !isSaved(settings, block);
 }
 
 export function resolveRule(

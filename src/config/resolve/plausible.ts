@@ -20,7 +20,7 @@ export function withPlausibleValues(configuration: Configuration): Configuration
   const { ingest, values = [], alerts } = configuration;
   const entries = values.filter(({ plausible }) => plausible !== undefined);
   if (ingest === undefined || entries.length === 0) return configuration;
-  const ofRules = (alerts?.rules ?? []).map(({ table, by, time }) => {
+  const ofRules = alerts.rules.map(({ table, by, time }) => {
     const path = by && by.type === undefined && pathOf(by.name.replace(/^doc\./, ""));
     return { table, by: path ? { path, decimalComma: false } : by?.source, time: time.source };
   });

@@ -1,6 +1,6 @@
 /** The configuration keys of alerts, which watch the readings of tables and the broker itself. */
 import type { Key } from "./key.ts";
-import { filter, flag, number, optionalBlock, seconds, shortText, text } from "./kinds.ts";
+import { block, filter, flag, number, seconds, shortText, text } from "./kinds.ts";
 
 const LONGEST_TITLE = 200;
 
@@ -8,14 +8,13 @@ const LONGEST_TITLE = 200;
 export const MOST_LISTED_DEVICES = 100;
 
 export const ALERT_KEYS = [
-  { path: "alerts", kind: optionalBlock, doc: "Enables [alerts](alerts.md)." },
+  { path: "alerts", kind: block, doc: "The [alerts](alerts.md)." },
   {
     path: "alerts.broker",
     kind: flag,
-    default: "false",
-    doc: "Whether the broker also publishes alerts about [its own " +
-      "problems](reference/broker-alerts.md), such as a full disk. The default becomes " +
-      "`true` if a provider's `on_damage` is `salvage` or `salvage_or_reset`.",
+    default: "true",
+    doc: "Whether the broker publishes alerts about [its own " +
+      "problems](reference/broker-alerts.md), such as a full disk or lost messages.",
   },
   {
     path: "alerts.repeat_interval",

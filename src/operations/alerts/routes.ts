@@ -58,12 +58,11 @@ export class AlertRoutes {
       };
     };
     const bridges = readers.filter(({ kind }) => kind !== "subscriber");
-    const block = settings().blocks.get("alerts");
     const written = withKeys ? rulesIn(settings()) : [];
     const keys = new Map(written.map((rule) => [rule.name, writtenKeys(rule)]));
     const status: AlertsStatus = {
-      enabled: block !== undefined,
-      broker: block?.flag("broker") ?? false,
+      enabled: true,
+      broker: settings().block("alerts").flag("broker")!,
       rules: rules.filter(({ rule }) => mayRead(`ingest/${rule.table}`)).map((each) => (
         { ...statusOf(each, readers), keys: keys.get(each.rule.name) }
       )),
@@ -80,11 +79,10 @@ export class AlertRoutes {
   }
 
   async test(caller: Caller | undefined): Promise<HttpResponse> {
-    const { broker: { context: { clock } }, outbound = () => [], settings } = this.deps;
+    const { broker: { context: { clock } }, outbound = () => [] } = this.deps;
     const alerts = this.deps.alerts?.();
-    if (alerts === undefined || !settings().blocks.has("alerts")) {
-      const reason = "alerts are off; add the key alerts to the configuration";
-      return jsonResponse(409, { error: "conflict", reason });
+    if (alerts === undefined) {
+      return jsonResponse(409, { error: "conflict", reason: "alerts have not started yet" });
     }
     const at = new Date(alerts.time.wall()).toISOString();
     this.#lastTest = { at, endsAt: clock.monotonic() + TEST_LASTS_MS };

@@ -3,6 +3,7 @@
  * same permissions as the public API. A permission covers all paths below it. The routes under
  * `messages/` are an exception: the password file must grant exactly the path `MESSAGES`.
  */
+import { hasOwnAlerts } from "../../config/resolve/alerts.ts";
 import { resolve } from "node:path/posix";
 import {
   ACTION_NAMES,
@@ -218,9 +219,8 @@ function refusalsFor(caller: Caller | undefined, rows: readonly object[]): reado
 
 /** Tells the page where a new rule belongs. Undefined if the main file has no `alerts`. */
 function alertRules(settings: Settings) {
-  const alerts = settings.blocks.get("alerts");
-  if (alerts === undefined || isSaved(settings, alerts)) return undefined;
-  const rules = alerts.list("rules").filter((rule) => !isSaved(settings, rule));
+  if (!hasOwnAlerts(settings)) return undefined;
+  const rules = settings.block("alerts").list("rules").filter((rule) => !isSaved(settings, rule));
   return { names: rules.map(({ name }) => name), column: rules.at(0)?.place.column };
 }
 

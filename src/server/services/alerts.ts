@@ -86,7 +86,7 @@ export class AlertService {
       this.alerts.found(findings);
       this.#examineIn(findings.some(({ text }) => text) ? EXAMINE_MS.wrong : EXAMINE_MS.well);
     };
-    this.#examination = this.configuration.alerts?.broker
+    this.#examination = this.configuration.alerts.broker
       ? this.broker.context.timers.after(delayMs, examine, "roughly")
       : undefined;
   }

@@ -69,7 +69,7 @@ const NOBODY: Assignments = { entries: [], anonymous: undefined };
 
 export type AclContext =
   & Pick<Configuration, "channels" | "limits" | "mqtt">
-  & Partial<Pick<Configuration, "bridges" | "http" | "presence" | "alerts">>;
+  & Partial<Pick<Configuration, "bridges" | "http">>;
 
 /** The result holds the valid parts, and must not be used if `findings` got errors. */
 export function readAcl(
@@ -109,13 +109,8 @@ class AclReader {
     private readonly aclContext: AclContext,
     private readonly findings: Findings,
   ) {
-    const { bridges = [], channels, limits, mqtt } = aclContext;
-    const systemTopics = mqtt.sysIntervalMs !== undefined || bridges.length > 0 ||
-      aclContext.presence !== undefined || aclContext.alerts !== undefined;
-    this.#rules = new RuleReader(
-      { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
-      findings,
-    );
+    const { channels, limits } = aclContext;
+    this.#rules = new RuleReader({ channels, maxTopicLevels: limits.maxTopicLevels }, findings);
   }
 
   *read(root: DocumentNode | undefined): Steps<AclDocument> {

@@ -38,20 +38,16 @@ interface RuleContext {
   /** These include the dead-letter channels of queues. */
   readonly channels: readonly ChannelConfiguration[];
   readonly maxTopicLevels: number;
-  /** True if the broker publishes under `$SYS`, so that a rule may grant those topics. */
-  readonly systemTopics: boolean;
 }
 
 export class RuleReader {
   readonly #channels: ReadonlyMap<string, ChannelConfiguration>;
   readonly #holders: TopicHolders<ChannelConfiguration>;
   readonly #maxTopicLevels: number;
-  readonly #systemTopics: boolean;
   /** Rules with the same verbs share one list. */
   readonly #verbLists = new Map<string, readonly Verb[]>();
 
   constructor(aclContext: RuleContext, private readonly findings: Findings) {
-    this.#systemTopics = aclContext.systemTopics;
     this.#maxTopicLevels = aclContext.maxTopicLevels;
     this.#channels = new Map(aclContext.channels.map((channel) => [channel.name, channel]));
     this.#holders = holdersOf(aclContext.channels);
@@ -197,11 +193,7 @@ export class RuleReader {
     verbs: readonly Verb[],
   ): string | undefined {
     const first = filter.slice(0, levelEnd(filter, 0));
-    if (first === "$SYS" && this.#systemTopics) return undefined;
-    if (first === "$SYS") {
-      return "is under $SYS, which no topic rule opens without broker.mqtt.sys_interval; " +
-        "write that key, or remove the rule";
-    }
+    if (first === "$SYS") return undefined;
     if (RESERVED.includes(first)) {
       return `is under ${first}, which no topic rule opens; what is done there is granted by the ` +
         "verbs of a channel or of broker: sessions";

@@ -9,7 +9,7 @@ import { DATABASE_NAME, translation } from "../../../mosquitto/translate.ts";
 import { CONFIGURATION_FILE, OPERATORS_FILE } from "../../init_template.ts";
 import { changeSite } from "../site_changes.ts";
 import { SiteFiles } from "../site_files.ts";
-import { BROKER_ALERTS, CHECK_COMMAND, type SiteChoices } from "../site_template.ts";
+import { CHECK_COMMAND, type SiteChoices } from "../site_template.ts";
 import { YamlText } from "../yaml_text.ts";
 import { SiteListeners } from "./site_listeners.ts";
 import { TlsCopies } from "./tls_copies.ts";
@@ -64,7 +64,6 @@ export function convertSite(
   if (listeners.takeUsers) {
     yaml.addMissing(["broker"], "auth: {users: {}} # the page adds and removes MQTT users");
   }
-  yaml.addMissing([], BROKER_ALERTS);
   const file = `${move.directory}/${CONFIGURATION_FILE}`;
   const configuration = new SiteFiles(file, options, yaml.text);
   changeSite(configuration, { ...choices, tls: false });
