@@ -12,7 +12,7 @@ function mounted(path: string, mode: "ro" | "rw"): string[] {
   return ["unshare", ...root, "--mount", "sh", "-c", script, path, executable()];
 }
 
-Deno.test("a database file that is a mount of its own is warned of, and its folder is not", async () => {
+Deno.test("a database file that is a mount of its own is refused, and its folder is not", async () => {
   await using broker = await BrokerProcess.start(
     configurationText,
     undefined,
@@ -20,9 +20,15 @@ Deno.test("a database file that is a mount of its own is warned of, and its fold
   );
   await broker.stop();
   assert.deepEqual(broker.lines.filter((line) => line.includes("database file")), []);
-  broker.command = mounted(broker.database, "rw");
-  await broker.startAgain();
-  await broker.line(/level=WARN .*only the database file is mounted/);
+  const before = Deno.readFileSync(broker.database);
+  const [program, ...args] = mounted(broker.database, "rw");
+  const { code, stdout, stderr } = await new Deno.Command(program, {
+    args: [...args, "-c", `${broker.directory}/saguin.yaml`],
+    signal: AbortSignal.timeout(60_000),
+  }).output();
+  const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+  assert.match(`${code} ${said}`, /^1 .*only the database file is mounted.*mount its folder/s);
+  assert.deepEqual(Deno.readFileSync(broker.database), before);
 });
 
 for (

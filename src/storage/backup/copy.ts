@@ -196,6 +196,8 @@ function leaveWalMode(path: string): void {
 function removeStopNumbers(path: string): void {
   using database = openDatabase(path);
   pragma(database, "journal_mode=MEMORY");
+  // A copy that began just before a checkpoint has the mark that it needs a log.
+  pragma(database, "application_id=0");
   database.prepare("DELETE FROM positions WHERE channel = ?").run(STOP_NUMBERS);
 }
 

@@ -4,7 +4,7 @@ import {
   type Measured,
   type OpenDatabase,
 } from "../database/provider.ts";
-import { inodeAt, removeIfThere } from "../../platform/files.ts";
+import { inodeAt } from "../../platform/files.ts";
 import type { PublishCommit } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
@@ -26,6 +26,7 @@ import type { Opened, OpenWriter, WriterRequest } from "./messaging/file_message
 import { ReadPool } from "../database/requests/read_pool.ts";
 import { LOW_SPACE_BYTES } from "../../platform/free_space.ts";
 import { roomOfRecords } from "./file/row_room.ts";
+import { refuseLoneMount, warnOfHardLink } from "./file/place.ts";
 import { DiskRoom } from "./file/disk_room.ts";
 import { availableBeside, SpaceWatch } from "./loop/space_watch.ts";
 import { Threads } from "./loop/threads.ts";
@@ -185,15 +186,17 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         const says = "another provider uses this file under another name; give each its own";
         throw new StorageFailure("failed", `storage ${filePath}: ${says}`);
       }
+      refuseLoneMount(filePath);
       settleSwap(filePath);
       refuseUnfinishedDatabase(filePath);
-      const { ignored, damage, mayOpen } = await firstLook(
+      const { ignored, damage, mayOpen, neededLog } = await firstLook(
         filePath,
         name,
         log,
         () => this.#setForeignLogAside(),
       );
       if (damage !== undefined) this.foundDamage(damage.reason);
+      if (neededLog === "missing") this.#reportMissingLog();
       const inode = inodeAt(filePath);
       const isMissing = lacksDatabase(filePath);
       const attempt = async () => {
@@ -202,7 +205,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         // After a kill or a failed start, the next start would take the new database for an old one.
         if (this.beganEmpty) emptyStart?.write({});
         if (damage === undefined || inodeAt(filePath) !== inode) {
-          return await this.#openLocked(specs, lock, ignored === "lost");
+          const isMarked = neededLog !== undefined && inodeAt(filePath) === inode;
+          return await this.#openLocked(specs, lock, ignored === "lost", isMarked);
         }
         if (!mayOpen) throw damage;
         // SQLite opens the database if the bad block lies behind the end of the log.
@@ -216,6 +220,16 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       lock.abandon();
       throw error;
     }
+  }
+
+  #reportMissingLog(): void {
+    const { filePath: path, name: provider, recovery, log } = this.options;
+    log.warn("the -wal file of a database is missing, so its newest commits are lost", {
+      provider,
+      path,
+    });
+    this.rolledBack = true;
+    recovery?.reportMissingLog();
   }
 
   #setForeignLogAside(): void {
@@ -233,6 +247,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     specs: readonly StoreSpec[],
     lock: ProviderLock,
     dropsIgnoredCommits: boolean,
+    isMarked = false,
   ): Promise<void> {
     const { filePath, name } = this.options;
     this.damaged = false;
@@ -255,6 +270,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         lockedOut: this.#lockedOut.buffer,
         diskRoom: this.#diskRoom.buffer,
         dropsIgnoredCommits,
+        isMarked,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
       });
@@ -266,11 +282,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         writer,
         available,
       });
-      this.rolledBack = opened.isCopy;
+      this.rolledBack ||= opened.isCopy;
       this.#sayBound(opened);
       if (opened.restoredPositions > 0) this.foundGarbledPosition();
       this.repairedProgress(opened.repairedProgress);
-      warnOfPlace(filePath, name, this.options.log);
+      warnOfHardLink(filePath, name, this.options.log);
       this.foundUnclaimed(opened.unclaimed);
     } catch (error) {
       this.#threads.terminate();
@@ -415,6 +431,14 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       endCheckpointer: () => this.#threads.endCheckpointer(),
       timers,
       log,
+      markLog: (begun) =>
+        new Promise((resolve) =>
+          writer.ask({ ask: "markLog", begun }, [], () => {
+            // After a power cut, a merged log must not have the mark as its last word.
+            if (begun === undefined) flusher.committed(true);
+            resolve();
+          })
+        ),
       holdWrites: (held) => writes.hold(held),
       resetLog,
     });
@@ -624,43 +648,4 @@ function groupId(group: string): number {
     throw new Error(`/etc/group has no group ${group}; create it, or write its number`);
   }
   return Number(line.split(":")[2]);
-}
-
-/**
- * Logs a warning if the database file is a bind mount or has a hard link. The file then has a
- * second path, where SQLite would not find the write-ahead log. The file must exist, and the caller
- * must hold its lock.
- */
-function warnOfPlace(path: string, provider: string, log: Log): void {
-  if (isMountOfItsOwn(path)) {
-    log.warn(
-      "only the database file is mounted, so a kill can lose acknowledged messages with its -wal file; mount its folder instead",
-      { provider, path, log_file: `${path}-wal` },
-    );
-  } else if ((Deno.statSync(path).nlink ?? 1) > 1) {
-    log.warn(
-      "a database file has a hard link, and opening that can corrupt it; remove the link",
-      { provider, path },
-    );
-  }
-}
-
-/**
- * Returns true if the file itself is a mount point, as with a bind mount. The test creates a hard
- * link beside the file, which fails across mounts.
- *
- * Simpler tests do not work: device numbers do not reveal a bind mount, and this process may not
- * read the mount table.
- */
-function isMountOfItsOwn(path: string): boolean {
-  const probe = `${path}.lock-probe`;
-  removeIfThere(probe);
-  try {
-    Deno.linkSync(path, probe);
-  } catch (error) {
-    // Any other error comes from a file system without hard links, such as FAT.
-    return (error as { code?: string }).code === "EXDEV";
-  }
-  Deno.removeSync(probe);
-  return false;
 }

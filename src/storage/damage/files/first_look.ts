@@ -2,10 +2,11 @@
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import { StorageDamaged } from "../../sqlite/errors/damage.ts";
 import { isDamaged } from "../../sqlite/errors/result_codes.ts";
+import { sizeOf } from "../../sqlite/workers/connection/connection.ts";
 import { BLOCK_BYTES, demandReadable } from "./blocks.ts";
 import { demandDisk } from "./disk.ts";
 import { foldAdoptedLog, hasForeignLog, isLeftToSqlite } from "./foreign_log.ts";
-import type { IgnoredCommits } from "./log_file.ts";
+import { type IgnoredCommits, needsLog } from "./log_file.ts";
 import { warnOfDamagedLog, warnOfUnreadableLog } from "../salvage/damaged_file.ts";
 import { BEFORE_SECOND_READ_MS, repeatingAfterPause } from "./second_read.ts";
 
@@ -18,6 +19,8 @@ export interface FirstLook {
   readonly damage?: StorageDamaged;
   /** False if the damage hides whether the log is this database's, so that SQLite must not use it. */
   readonly mayOpen: boolean;
+  /** Set if the file has the mark that it needs its log. */
+  readonly neededLog?: "present" | "missing";
 }
 
 /**
@@ -41,10 +44,10 @@ export async function firstLook(
     readIfAllowed(`${path}-wal`);
     const ignored = warnOfDamagedLog(path, provider, log);
     if (ignored !== "lost") foldAdoptedLog(path);
-    return ignored;
+    return { ignored, neededLog: neededLogOf(path) };
   };
   try {
-    return { ignored: await repeatingAfterPause(look, PAUSES_MS), mayOpen };
+    return { ...await repeatingAfterPause(look, PAUSES_MS), mayOpen };
   } catch (error) {
     if (!isDamaged(error)) throw error;
     demandDisk(path);
@@ -54,6 +57,16 @@ export async function firstLook(
       damage,
       mayOpen,
     };
+  }
+}
+
+function neededLogOf(path: string): FirstLook["neededLog"] {
+  try {
+    if (sizeOf(path) === 0 || !needsLog(path)) return undefined;
+    // A program that has only read the database since may have left an empty log.
+    return sizeOf(`${path}-wal`) > 0 ? "present" : "missing";
+  } catch (error) {
+    if (!isLeftToSqlite(error)) throw error;
   }
 }
 

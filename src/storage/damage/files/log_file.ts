@@ -10,7 +10,10 @@ const PAGE_BYTES = { least: 512, most: 65_536 };
 const LOG_MAGIC = 0x377f0682;
 
 /** A database's header says in two bytes whether it uses a log: 1 for no, and 2 for yes. */
-const DATABASE = { magic: "SQLite format 3\0", usesLogAt: 18 };
+const DATABASE = { magic: "SQLite format 3\0", usesLogAt: 18, applicationIdAt: 68 };
+
+/** The `application_id` of a database file whose newest commits are in its log. It spells "sWAL". */
+export const NEEDS_LOG = 0x7357414c;
 
 export function saltsOf(bytes: Uint8Array, { saltsAt }: { saltsAt: number }): bigint {
   return new DataView(bytes.buffer).getBigUint64(saltsAt);
@@ -63,6 +66,16 @@ export function isEmptied(path: string): boolean {
 export function neverHadLog(path: string): boolean {
   using file = new BlockFile(path);
   return deniesLog(file, 0);
+}
+
+/**
+ * Returns true if a broker had the file open, and nothing has merged its log since. This process must have
+ * no connection to the database.
+ */
+export function needsLog(path: string): boolean {
+  using file = new BlockFile(path);
+  const header = bytesOf(file, 0, DATABASE.applicationIdAt + 4);
+  return numberAt(header, DATABASE.applicationIdAt) === NEEDS_LOG && !deniesLog(file, 0);
 }
 
 /** Returns true if a log holds a first page which says, like a backup's, that there is no log. */

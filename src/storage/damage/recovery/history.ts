@@ -31,6 +31,8 @@ export interface SalvageHistory {
   readonly ranMs: number;
   /** The running time since a start found a damaged -wal, while its alert lasts. */
   readonly sinceLostCommitsMs?: number;
+  /** The same for a -wal that was missing. */
+  readonly sinceMissingLogMs?: number;
   /** Newest first. */
   readonly reports: readonly LossReport[];
 }
@@ -59,8 +61,8 @@ export function readHistory(path: string): SalvageHistory {
     const read: SalvageHistory = JSON.parse(Deno.readTextFileSync(fileOf(path)));
     const { damaged, attempts, salvages, ranMs, failure, reports } = read;
     const texts = [failure, ...reports.flatMap(({ kept, lost }) => [kept, lost])];
-    const isValid =
-      [damaged, attempts, salvages, ranMs, read.sinceLostCommitsMs ?? 0].every(Number.isFinite) &&
+    const times = [ranMs, read.sinceLostCommitsMs ?? 0, read.sinceMissingLogMs ?? 0];
+    const isValid = [damaged, attempts, salvages, ...times].every(Number.isFinite) &&
       texts.every((text) => typeof text === "string");
     if (!isValid) throw new Error("a value is missing");
     const isSameFile = damaged === inodeAt(path);

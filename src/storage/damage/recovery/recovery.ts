@@ -92,12 +92,18 @@ export class Recovery {
     this.#saveOrWarn({ reports: [report, ...reports].slice(0, MOST_SALVAGES), ...lasting });
   }
 
+  /** Call it before `open`. */
+  reportMissingLog(): void {
+    this.#saveOrWarn({ sinceMissingLogMs: 0 });
+  }
+
   /** Salvages before `attempt` if damage is known, or between two calls if the first meets it. */
   async open(attempt: () => Promise<void>, ignored: IgnoredCommits = "none"): Promise<void> {
     const { path, keeps } = this.options;
     if (keeps) {
       await attempt();
-      if (this.#history.reports.length > 0) this.#reviewLater();
+      const { reports, sinceMissingLogMs } = this.#history;
+      if (reports.length > 0 || sinceMissingLogMs !== undefined) this.#reviewLater();
       return;
     }
     if (ignored === "lost") this.#saveOrWarn({ sinceLostCommitsMs: 0 });
@@ -203,7 +209,15 @@ export class Recovery {
     const parts: string[] = [];
     if (this.#history.sinceLostCommitsMs !== undefined && !this.options.keeps) {
       parts.push(`Storage ${provider} lost the last commits of a damaged -wal; cannot tell which`);
-      if (holdsUsers) parts.push("Check the run-time users, since a deleted one could be back");
+    }
+    if (this.#history.sinceMissingLogMs !== undefined) {
+      parts.push(
+        `Storage ${provider} began without its -wal file, and lacks the newest commits that were in it. ` +
+          "Never move or copy the database without that file, and never delete it",
+      );
+    }
+    if (holdsUsers && parts.length > 0) {
+      parts.push("Check the run-time users, since a deleted one could be back");
     }
     const says = (of: readonly LossReport[]) =>
       [of.map((report) => sentencesOf(provider, report)).join(". Earlier: "), ...parts]
@@ -288,7 +302,8 @@ export class Recovery {
   #reviewLater(): void {
     this.options.timers.after(REVIEW_MS, () => {
       this.#reviewLater();
-      this.#ageLostCommits();
+      this.#ageLoss("sinceLostCommitsMs");
+      this.#ageLoss("sinceMissingLogMs");
       this.#ageAttempts();
       // The broker has run without the lost commits, so they must not prevent a later salvage.
       this.#orWarn(() => removeIfThere(this.options.path + KEPT_LOG));
@@ -297,11 +312,11 @@ export class Recovery {
     }, "roughly");
   }
 
-  #ageLostCommits(): void {
-    const since = this.#history.sinceLostCommitsMs;
+  #ageLoss(key: "sinceLostCommitsMs" | "sinceMissingLogMs"): void {
+    const since = this.#history[key];
     if (since === undefined) return;
-    if (since < REMEMBERED_MS) this.#saveOrWarn({ sinceLostCommitsMs: since + REVIEW_MS });
-    else if (!this.options.isCutOff()) this.#saveOrWarn({ sinceLostCommitsMs: undefined });
+    if (since < REMEMBERED_MS) this.#saveOrWarn({ [key]: since + REVIEW_MS });
+    else if (!this.options.isCutOff()) this.#saveOrWarn({ [key]: undefined });
   }
 
   /** The counts are forgotten first. The reports follow when their alert can have got through. */

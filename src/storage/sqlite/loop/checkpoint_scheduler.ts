@@ -40,6 +40,8 @@ interface CheckpointSchedulerOptions {
   endCheckpointer(): Promise<void>;
   readonly timers: Timers;
   readonly log: Log;
+  /** Has the writer set the mark of `LogMark` for a checkpoint, or without `begun` take it back. */
+  markLog(begun?: SharedArrayBuffer): Promise<void>;
   holdWrites(held: boolean): void;
   /** Reads are paused meanwhile. */
   resetLog(answered: (answer: WorkerReply | undefined) => void): void;
@@ -95,13 +97,18 @@ export class CheckpointScheduler {
     this.#busy = true;
     this.#idle?.cancel();
     this.options.checkpointer().then(
-      (checkpointer) =>
-        checkpointer.ask<WorkerReply>({ ask: "checkpoint" }, [], (answer, death) => {
+      async (checkpointer) => {
+        const begun = new SharedArrayBuffer(4);
+        if (!this.#closed) await this.options.markLog(begun);
+        if (this.#closed) return void this.#done();
+        checkpointer.ask<WorkerReply>({ ask: "checkpoint", begun }, [], (answer, death) => {
           const held = this.#done();
           if (death !== undefined || this.#closed) return;
+          void this.options.markLog();
           if ("failure" in answer) this.#notCopied(answer.failure.text);
           else this.#copied(answer.value as Copied, held ? MOST_PASSES : pass, thenReset || held);
-        }),
+        });
+      },
       (error) => {
         this.#done();
         if (!this.#closed) this.#notCopied(errorText(error));

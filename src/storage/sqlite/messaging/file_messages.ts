@@ -37,6 +37,8 @@ export interface OpenWriter {
   readonly checks?: boolean;
   /** True to cut off what SQLite ignores at the end of the log, once the database is open. */
   readonly dropsIgnoredCommits?: boolean;
+  /** True if the file already has the mark that it needs its log. */
+  readonly isMarked?: boolean;
   readonly amqp?: boolean;
   readonly ingest?: readonly IngestTable[];
 }
@@ -54,6 +56,14 @@ interface OpenReader {
 /** A PASSIVE checkpoint, which blocks neither readers nor the writer. */
 interface Checkpoint {
   readonly ask: "checkpoint";
+  /** One Int32, which the thread sets when it begins. */
+  readonly begun?: SharedArrayBuffer;
+}
+
+/** Sets the mark of `LogMark` for the checkpoint that has this `begun`, or without it takes the mark back. */
+interface MarkLog {
+  readonly ask: "markLog";
+  readonly begun?: SharedArrayBuffer;
 }
 
 interface MeasureDisk {
@@ -90,6 +100,7 @@ export type WriterRequest =
   | WriteGroup
   | ReadRequest
   | ResetLog
+  | MarkLog
   | MeasureDisk
   | Close;
 export type ReaderRequest = OpenReader | AddNames | ReadRequest | Close;

@@ -23,6 +23,7 @@ export class Checkpointer {
   #run(request: CheckpointerRequest): Copied | undefined {
     switch (request.ask) {
       case "checkpoint": {
+        if (request.begun !== undefined) Atomics.store(new Int32Array(request.begun), 0, 1);
         const { log, checkpointed } = pragma(this.#database!, "wal_checkpoint(PASSIVE)");
         return { log: Number(log), copied: Number(checkpointed) };
       }

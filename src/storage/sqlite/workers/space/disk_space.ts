@@ -18,6 +18,7 @@ import {
   pragmaNumber,
   sizeOf,
 } from "../connection/connection.ts";
+import type { LogMark } from "./log_mark.ts";
 import { ReserveFile } from "./reserve_file.ts";
 import type { SqliteTransactions } from "../writes/transactions.ts";
 import { repeatingFailedRead, reportDamage } from "../../errors/damage.ts";
@@ -140,6 +141,7 @@ export class DiskSpace {
     private readonly say: Say,
     private readonly room: DiskRoom,
     private readonly messageBytes: number,
+    private readonly logMark: LogMark,
   ) {
     this.#reserve = new ReserveFile(filePath);
     this.#pageSize = pragmaNumber(this.database, "page_size");
@@ -388,9 +390,7 @@ export class DiskSpace {
     pragma(this.database, `busy_timeout=${waits ? READER_WAIT_MS : 0}`);
     try {
       for (;;) {
-        const { busy, log } = this.withReserve(() =>
-          pragma(this.database, `wal_checkpoint(${mode})`)
-        );
+        const { busy, log } = this.withReserve(() => this.logMark.checkpoint(mode));
         if (busy === 0) break;
         // SQLite does not wait for another connection's checkpoint, and then reports a log size of
         // -1.

@@ -33,6 +33,7 @@ import {
 import type { Opened, OpenWriter, Say, WriterRequest } from "../../messaging/file_messages.ts";
 import { IngestRows } from "../../tables/rows.ts";
 import { createIngestTables, incompleteTables } from "../../tables/schema.ts";
+import { LogMark } from "../space/log_mark.ts";
 import { SizeMeter } from "../space/size_meter.ts";
 import {
   addStores,
@@ -134,6 +135,7 @@ export class SqliteWriter {
   #writes!: Writes;
   #reads!: SqliteReads;
   #publishWaits!: Int32Array;
+  #logMark!: LogMark;
   #disk!: DiskSpace;
   #alertsShare!: AlertsShare;
   #sizes!: SizeMeter;
@@ -159,6 +161,8 @@ export class SqliteWriter {
         return this.#attemptTwice(() => this.#read(request.read));
       case "resetLog":
         return this.#attemptTwice(() => this.#resetLog());
+      case "markLog":
+        return this.#attempt(() => this.#markLog(request.begun));
       case "measureDisk":
         return this.#attempt(() => this.#disk.adjust());
       case "addStores":
@@ -264,6 +268,7 @@ export class SqliteWriter {
     );
     indexRecords(database, channels, this.say);
     const room = new DiskRoom(request.diskRoom);
+    this.#logMark = new LogMark(database);
     this.#disk = new DiskSpace(
       database,
       this.#transactions,
@@ -271,6 +276,7 @@ export class SqliteWriter {
       this.say,
       room,
       request.reserveBytes,
+      this.#logMark,
     );
     this.#disk.start(request.lowSpace === true);
     this.#writes = new Writes(database, channels, this.#rows);
@@ -278,6 +284,7 @@ export class SqliteWriter {
     if (request.dropsIgnoredCommits) dropIgnoredCommits(database, request.filePath);
     this.#publishWaits = new Int32Array(request.publishWaits);
     this.#sumNotes();
+    this.#logMark.start(request.isMarked === true);
     return opened;
   }
 
@@ -287,7 +294,7 @@ export class SqliteWriter {
       for (const { run, usesReserve } of summingNotes(this.#database)) {
         this.#transact(run, usesReserve, new Set());
         if (++steps % STEPS_A_CHECKPOINT > 0) continue;
-        this.#disk.withReserve(() => pragma(this.#database, "wal_checkpoint(PASSIVE)"));
+        this.#disk.withReserve(() => this.#logMark.checkpoint("PASSIVE"));
       }
     } catch (error) {
       if (!isFull(error) && !isDamaged(error)) throw error;
@@ -401,6 +408,7 @@ export class SqliteWriter {
     this.#transactions.commit();
     this.#repeatsRead = false;
     this.#channels.keep(touched);
+    this.#logMark.committed();
     this.#disk.committed(bytes);
   }
 
@@ -562,18 +570,23 @@ export class SqliteWriter {
    * the log.
    */
   #resetLog(): Sizes & { readonly reset: boolean } {
+    return this.#impatiently(() => {
+      const { busy } = this.#disk.withReserve(() => this.#logMark.checkpoint("RESTART"));
+      return { ...this.#sizes.now(), reset: busy === 0 };
+    });
+  }
+
+  #markLog(begun: SharedArrayBuffer | undefined): void {
+    this.#impatiently(() => begun ? this.#logMark.setUntil(begun) : this.#logMark.clear());
+  }
+
+  #impatiently<T>(work: () => T): T {
     pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);
     try {
-      const reset = this.#checkpoint("RESTART");
-      return { ...this.#sizes.now(), reset };
+      return work();
     } finally {
       pragma(this.#database, `busy_timeout=${BUSY_TIMEOUT_MS}`);
     }
-  }
-
-  #checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
-    return this.#disk.withReserve(() => pragma(this.#database, `wal_checkpoint(${mode})`)).busy ===
-      0;
   }
 
   /** Returns true if the write-ahead log was fully copied into the database. */
@@ -581,7 +594,9 @@ export class SqliteWriter {
     try {
       // A stop that waited twice for the same lock would outlast the patience of `docker stop`.
       if (this.#foundLock) pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);
-      return this.#checkpoint("TRUNCATE");
+      this.#logMark.clear();
+      const merge = () => pragma(this.#database, "wal_checkpoint(TRUNCATE)");
+      return this.#disk.withReserve(merge).busy === 0;
     } finally {
       this.#database.close();
     }
