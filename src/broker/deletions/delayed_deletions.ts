@@ -1,6 +1,6 @@
 /**
- * Holds back what a changed configuration would delete, for a day of running. It keeps the time, shows
- * the problem, and decides when a wait ends. The owner of the data stores the wait and deletes.
+ * Holds back what a changed configuration or a long gap would delete, for a day of running. It keeps the
+ * time, shows the problem, and decides when a wait ends. The owner of the data stores the wait and deletes.
  */
 import type { StorageConfiguration } from "../../config/configuration.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
@@ -11,6 +11,7 @@ import { RunningCountdown } from "../../platform/time/running_time.ts";
 import { type Provider, StorageClosed } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import { topicLevelOf } from "../topic_level.ts";
+import { hasGapClosed } from "./long_gap.ts";
 import { type BoundedRoom, RoomWatch } from "./room_watch.ts";
 
 export const DELETION_DELAY_MS = 86_400_000;
@@ -23,6 +24,16 @@ const EARLY_SHOWN_MS = 86_400_000;
 /** How long a start waits to learn whether a disk is full. */
 const DISK_WAIT_MS = 2_000;
 
+/** The long gap that a wait follows. */
+export interface WaitedGap {
+  /** The Unix time in ms at which the broker last ran before it. */
+  readonly from: number;
+  /** The key that would keep the data. Undefined if a changed configuration would delete it too. */
+  readonly key: string | undefined;
+  /** Goes on as if there had been no gap, because the clock was put right. The wait is cancelled by then. */
+  close(leftMs: number): Promise<void>;
+}
+
 export interface DelayedDeletion {
   /** Names the wait in its problem and in the action `delete-now`, such as `channel:events`. */
   readonly subject: string;
@@ -31,6 +42,7 @@ export interface DelayedDeletion {
   readonly needsRestart?: boolean;
   /** True for an import into a table that is new to the broker, which has no change to take back. */
   readonly isFirstLimit?: boolean;
+  readonly gap?: WaitedGap;
   /**
    * Completes "A changed configuration will delete", without topics. Undefined while nothing would be
    * deleted, and there is then no problem. It must not use storage.
@@ -60,15 +72,32 @@ const BECAUSE = {
   switched_off: "delay_deletions is off",
 } satisfies Record<WaitEnd, string>;
 
-function earlyText(deletion: DelayedDeletion, what: string): string {
-  const [cause, cure] = deletion.isFirstLimit
+const AFTER_GAP = "after a gap of over 7 days since the broker last ran";
+
+function waitingText(deletion: DelayedDeletion, what: string, left: string): string {
+  const { isFirstLimit, gap, needsRestart } = deletion;
+  const [event, cure] = isFirstLimit
+    ? [`Retention will delete ${what}`, "raise retention_period"]
+    : gap?.key !== undefined
+    ? [`Retention will delete ${what}, ${AFTER_GAP}`, `correct a wrong clock or raise ${gap.key}`]
+    : [`A changed configuration will delete ${what}`, "take the change back"];
+  return `${event}. That happens in ${left} of running, or sooner if storage fills up. ` +
+    `To keep them, ${cure}${needsRestart ? " and restart the broker" : ""}`;
+}
+
+function earlyText({ isFirstLimit, gap }: DelayedDeletion, what: string): string {
+  const [cause, cure] = isFirstLimit
     ? ["retention", "To keep older data, make room and raise retention_period"]
+    : gap?.key !== undefined
+    ? ["retention", `They had grown too old ${AFTER_GAP}, so check the clock`]
     : ["a changed configuration", "If the change was a mistake, take it back"];
   return `Storage was nearly full, so ${cause} began to delete ${what}, without waiting for a day. ` +
     `${cure}. What is deleted can only come from a backup`;
 }
 
 export class DelayedDeletions {
+  /** The providers on which this start follows a long gap, each with the `from` of that gap. */
+  readonly gaps = new Map<Provider, number>();
   readonly #waits = new Map<string, RunningWait>();
   readonly #watches = new Map<Provider, RoomWatch>();
   /** What the last wait of each subject has deleted, and why. */
@@ -99,7 +128,7 @@ export class DelayedDeletions {
     const countdown = new RunningCountdown(
       this.context,
       Math.min(leftMs, DELETION_DELAY_MS),
-      (left) => left > 0 ? this.#checkpoint(deletion, left) : this.#endUnasked(deletion, "time"),
+      (left) => this.#review(deletion, left),
     );
     this.#waits.set(subject, { deletion, countdown });
     if (!this.#watches.has(provider)) {
@@ -109,11 +138,33 @@ export class DelayedDeletions {
     }
     const deletes = deletion.loses();
     if (deletes === undefined) return;
-    this.context.log.warn("a changed configuration will delete data after a wait", {
-      subject,
-      deletes,
-      left_ms: countdown.leftMs,
-    });
+    const { log } = this.context;
+    const fields = { subject, deletes, left_ms: countdown.leftMs };
+    if (deletion.gap?.key === undefined) {
+      log.warn("a changed configuration will delete data after a wait", fields);
+    } else {
+      log.warn(
+        "the broker has not run for over 7 days, so old data is deleted after a wait",
+        fields,
+      );
+    }
+  }
+
+  /** Call it when the clock was set. */
+  followStep(): void {
+    for (const { deletion, countdown } of [...this.#waits.values()]) {
+      if (deletion.gap !== undefined) this.#review(deletion, countdown.leftMs);
+    }
+  }
+
+  /** A board whose clock is wrong at every boot must not use up its day while the clock is right. */
+  #review(deletion: DelayedDeletion, leftMs: number): void {
+    const { subject, provider, gap } = deletion;
+    if (gap !== undefined && hasGapClosed(gap.from, this.context.clock)) {
+      this.cancel(subject);
+      gap.close(leftMs).catch((error) => this.failed(provider, error));
+    } else if (leftMs > 0) void this.#checkpoint(deletion, leftMs);
+    else this.#endUnasked(deletion, "time");
   }
 
   /** Forgets a wait without a call to its owner, as when the change is taken back. */
@@ -157,12 +208,7 @@ export class DelayedDeletions {
         ? counted(Math.round(leftMs / HOUR_MS), "hour")
         : counted(Math.max(1, Math.ceil(leftMs / 60_000)), "minute");
       const { isFirstLimit } = deletion;
-      const text =
-        `${isFirstLimit ? "Retention" : "A changed configuration"} will delete ${what}. ` +
-        `That happens in ${left} of running, or sooner if storage fills up. To keep them, ` +
-        (isFirstLimit ? "raise retention_period" : "take the change back") +
-        (deletion.needsRestart ? " and restart the broker" : "");
-      const problem = warning("delayed_deletion", subject, text);
+      const problem = warning("delayed_deletion", subject, waitingText(deletion, what, left));
       yield { ...problem, alert: {}, ...isFirstLimit && { isFirstLimit } };
     }
     for (const [subject, { text, at }] of this.#early) {

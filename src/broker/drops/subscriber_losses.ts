@@ -44,6 +44,12 @@ export class SubscriberLosses {
     if (messages > 0) this.#add(share, share.name, !share.connected, cause, messages);
   }
 
+  /** Reports what waited for a session, or its shared subscription, when the broker's own limit ended it. */
+  ofExpired(name: string, messages: number): void {
+    // This happens only once, so it is news even if earlier losses of the same absence were told.
+    if (messages > 0) this.#add({}, name, false, "session_expired", messages);
+  }
+
   /** An abandoned session drops for ever. That counts while its alert lasts, but does not prolong it. */
   #add(
     subscriber: object,

@@ -24,6 +24,8 @@ const CAUSES = {
   disk_full: "% to a lack of disk space",
   low_memory: "% to a lack of memory (limits.memory)",
   too_large: "% to a client's Maximum Packet Size",
+  // A large backlog in a channel is not counted to its end.
+  session_expired: "at least % to an expired session (max_session_expiry)",
 };
 
 export type SubscriberLossCause = keyof typeof CAUSES;

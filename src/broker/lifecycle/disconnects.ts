@@ -6,6 +6,7 @@ import type { WillCause } from "../diagnostics/counters.ts";
 import type { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
+import type { ExpiryLosses } from "./expiry_losses.ts";
 import { Reason } from "../refusals/reason.ts";
 import { type SessionRegistry, shrinkOffline } from "./registry.ts";
 import type { Session } from "../session/session.ts";
@@ -20,6 +21,12 @@ export type DisconnectCause =
    * must be published, because the reason code was not 0x00 (MQTT-3.1.2-10).
    */
   | { readonly kind: "clean"; readonly expiry: number | undefined; readonly will: boolean };
+
+/** The broker's limit on the Session Expiry Interval. Intervals are in seconds. */
+interface ExpiryLimit {
+  grantedExpiry(requested: number): number;
+  caps(requested: number): boolean | undefined;
+}
 
 /**
  * Handles the end of a session's connection, and the expiry and Will timers of offline sessions.
@@ -36,7 +43,8 @@ export class Disconnects {
     private readonly registry: SessionRegistry,
     private readonly deps: LifecycleDependencies,
     private readonly teardown: SessionTeardown,
-    private readonly grantedExpiry: (requested: number) => number,
+    private readonly limit: ExpiryLimit,
+    private readonly losses: ExpiryLosses,
   ) {}
 
   /**
@@ -76,7 +84,8 @@ export class Disconnects {
     this.detach(session, how.kind === "lost");
     const { wills } = this.deps;
     if (how.kind === "clean" && how.expiry !== undefined && session.durable) {
-      session.lifetime.expiry = this.grantedExpiry(how.expiry);
+      session.lifetime.expiry = this.limit.grantedExpiry(how.expiry);
+      session.lifetime.isCapped = this.limit.caps(how.expiry);
     }
     if (!session.durable) {
       this.#logShortenedDelay(session);
@@ -190,8 +199,18 @@ export class Disconnects {
 
   async #expire(session: Session): Promise<void> {
     await this.registry.inTurn(session.clientId, async () => {
-      if (this.hasExpired(session)) await this.teardown.end(session);
+      if (this.hasExpired(session)) await this.endExpired(session);
     });
+  }
+
+  /** Ends an expired session. If its client did not choose that expiry, what waits for it is reported. */
+  async endExpired(session: Session, when?: "start"): Promise<void> {
+    const isReported = session.durable && session.lifetime.isCapped;
+    if (isReported) await this.losses.prepare(session);
+    const reported = isReported && !session.ended && this.losses.report(session);
+    await this.teardown.end(session, when);
+    // The sweeps of a start would delete the records before they are counted. No client waits for that.
+    if (when === "start") await reported;
   }
 
   /** Uses the monotonic clock, so changes of the system time have no effect. */

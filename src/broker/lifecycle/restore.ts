@@ -1,4 +1,4 @@
-import { isUndated, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
+import { ageOf, isUndated, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/time/clock.ts";
 import { loadingCollector } from "../../platform/memory/loading.ts";
 import { defaultMemoryLimit } from "../../platform/memory/process_memory.ts";
 import type { GroupImage, InFlight, SessionImage, SessionStore } from "../../storage/contract.ts";
@@ -7,6 +7,7 @@ import { isPayloadPart } from "../../storage/logs/shared_payload.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { RestoredHandover } from "../channels/groups/handovers.ts";
 import type { Context } from "../context.ts";
+import type { AbsenceWait } from "../deletions/absence_wait.ts";
 import { channelLabels } from "../session/delivery.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { type AssigningGroup, LOG_ENTRY_BYTES } from "../session/log_rows.ts";
@@ -142,6 +143,9 @@ export class Restoration {
     this.#identify(session, record);
     // The limit may have been lowered since the session was stored.
     session.lifetime.expiry = this.sessions.grantedExpiry(record.expiry);
+    const isLowered = session.lifetime.expiry < record.expiry;
+    const isAtLimit = record.expiry === this.sessions.grantedExpiry(Infinity);
+    session.lifetime.isCapped = isLowered || (record.login?.isCapped ?? (isAtLimit || undefined));
     session.lifetime.awaySince = record.awaySince;
     session.lifetime.epoch = record.login?.packetIds?.epoch ?? 0;
     session.lifetime.refusedReleases = record.login?.packetIds?.refusedReleases ?? 0;
@@ -307,7 +311,8 @@ export class Restoration {
 
   // --------------------------------------------------------------------------------------- settling
 
-  async settle(keepsRefused: boolean): Promise<void> {
+  /** @param wait holds back the broker's own limit on sessions, after a long gap */
+  async settle(keepsRefused: boolean, wait: AbsenceWait | undefined): Promise<void> {
     const { disconnects, refused } = this.sessions;
     const now = this.context.clock.wall();
     let checked = 0;
@@ -324,9 +329,10 @@ export class Restoration {
       if (cut) this.#cut.push([session.will.armed!, session]);
       // A non-durable session is kept for as long as its Will is waiting.
       if (cut && !session.durable) continue;
-      if (leftMs <= 0) {
+      const isHeld = wait !== undefined && session.lifetime.isCapped;
+      if (leftMs <= 0 && !isHeld) {
         this.context.counters.sessionsDropped.add("expired_while_stopped");
-        await this.sessions.teardown.end(session, "start");
+        await disconnects.endExpired(session, "start");
         continue;
       }
       if (refused.add(session) && !keepsRefused) {
@@ -334,7 +340,8 @@ export class Restoration {
         continue;
       }
       this.context.counters.sessionsRestored++;
-      disconnects.armExpiry(session, leftMs);
+      if (isHeld) this.#hold(session, wait);
+      else disconnects.armExpiry(session, leftMs);
       if (undated) void disconnects.storeDisconnect(session);
       if (session.will.armed === undefined || session.will.due === 0n) continue;
       // The clock may have gone back since the last run.
@@ -344,6 +351,17 @@ export class Restoration {
       else await disconnects.fireWill(session, "start");
     }
     await this.#endGroups();
+  }
+
+  #hold(session: Session, wait: AbsenceWait): void {
+    const { context: { clock }, sessions: { disconnects } } = this;
+    const { lifetime } = session;
+    lifetime.expiryTimer = wait.hold({
+      leftMs: () =>
+        lifetime.expiry * 1_000 - toMilliseconds(ageOf(lifetime.awaySince, clock.wall())),
+      bytes: () => logReaders.of(session)?.bytes ?? 0,
+      expireIn: (delayMs) => disconnects.armExpiry(session, delayMs),
+    });
   }
 
   /**

@@ -23,8 +23,13 @@ export function sessionRecord(session: Session): SessionRecord {
 }
 
 /** Adds to a login what the session keeps from one connection to the next. */
-export function storedLogin({ lifetime }: Session, login: Login | undefined): Login | undefined {
+export function storedLogin(
+  { lifetime }: Session,
+  login: Login | undefined,
+  { isCapped }: Pick<Session["lifetime"], "isCapped"> = lifetime,
+): Login | undefined {
   const { epoch, refusedReleases } = lifetime;
+  if (login !== undefined && login.isCapped !== isCapped) login = { ...login, isCapped };
   if (login === undefined || epoch + refusedReleases === 0 && !login.packetIds) return login;
   return { ...login, packetIds: { epoch, refusedReleases } };
 }

@@ -115,6 +115,7 @@ export class Services {
 
   followStep(step: ClockStep): void {
     this.#alerts.service?.alerts.followStep(step);
+    this.#retention.followStep();
   }
 
   reloadParts(): ReloadParts {
@@ -230,6 +231,7 @@ export class Services {
 
   /** Starts what must run between the restoring of the sessions and the first client. */
   async prepare(): Promise<void> {
+    await this.#retention.running();
     this.features.ingest?.start();
     await this.#presence.start(this.configuration);
     await this.#alerts.service?.start();
@@ -315,7 +317,7 @@ export class Services {
     await step("HTTP requests", () => http?.drain(context.timers));
     await step("backups", () => backups?.stop());
     operations?.stop();
-    await step("history", () => operations?.keepHistory());
+    await step("history", () => Promise.all([operations?.keepHistory(), this.#retention.stop()]));
     // Presence would not report a client that connected from now on.
     if (this.#broker.presence !== undefined) this.#stopAccepting();
     await step("presence", () => this.#presence.stop());

@@ -80,6 +80,8 @@ export interface Login {
   readonly statusFrom?: Offset;
   /** Belongs to the session and not to its last login. Absent means that both numbers are 0. */
   readonly packetIds?: { readonly epoch: number; readonly refusedReleases: number };
+  /** True if the session's expiry is the broker's limit. If it is absent, an expiry at the limit counts as that. */
+  readonly isCapped?: boolean;
   readonly passwordMark?: string;
   /** The login source that admitted the user. It is absent for password files and certificates. */
   readonly source?: "users" | "jwt" | "http";

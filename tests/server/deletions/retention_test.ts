@@ -98,7 +98,8 @@ Deno.test("what returns to the file is judged by its stored limits, and waits if
       await site.restartWith(away);
       await site[how](site.keeping("30m"));
       await site.assertWaits(24);
-      await site.restartWith(away, 21 * DAY);
+      // A longer gap would make the retained message wait.
+      for (let week = 0; week < 3; week++) await site.restartWith(away, 7 * DAY);
       await site[how](site.keeping("30d"));
       const kept = delayDeletions !== false
         ? []

@@ -1,11 +1,17 @@
 import type { ShareConfiguration } from "../../../config/configuration.ts";
-import { ageOf, isUndated, toMilliseconds } from "../../../platform/time/clock.ts";
+import {
+  ageOf,
+  isUndated,
+  type Nanoseconds,
+  toMilliseconds,
+} from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
 import { rangesEnd } from "../../../storage/sessions/acknowledged_ranges.ts";
 import { allFlushed } from "../../../storage/contract/flushes.ts";
 import { groupOfReader, groupReader } from "../../../storage/sessions/readers.ts";
 import type { Context } from "../../context.ts";
+import type { AbsenceWait } from "../../deletions/absence_wait.ts";
 import type { Routes } from "../../routes.ts";
 import type { Session } from "../../session/session.ts";
 import type { ShareGroup } from "../../share/group.ts";
@@ -190,9 +196,10 @@ export class ConsumerGroups {
   async restore(
     channels: readonly AppendChannel[],
     handovers: readonly RestoredHandover[],
+    wait?: AbsenceWait,
   ): Promise<void> {
     const { clock, limits, log } = this.context;
-    const ages = new Map<string, number>();
+    const seen = new Map<string, Nanoseconds>();
     for (const channel of channels) {
       const { store } = channel;
       if (store.positionCount() === 0) continue;
@@ -213,8 +220,8 @@ export class ConsumerGroups {
             })
           );
         }
-        const ageMs = undated ? 0 : toMilliseconds(ageOf(lastSeen, now));
-        ages.set(name, Math.min(ages.get(name) ?? Infinity, ageMs));
+        const at = undated ? now : lastSeen;
+        if (at >= (seen.get(name) ?? at)) seen.set(name, at);
       }
     }
     for (const { name, size } of [...this.shares.values()]) {
@@ -225,9 +232,12 @@ export class ConsumerGroups {
         reader.restoreHandovers(ofGroup.filter(({ channel }) => channel === reader.channel.name));
       }
     }
-    for (const [name, ageMs] of [...ages].sort(([, a], [, b]) => b - a)) {
+    for (const [name, at] of [...seen].sort(([, a], [, b]) => Number(a - b))) {
       if (this.shares.get(name)?.size !== 0 || this.#empty.has(name)) continue;
-      this.#expireIn(name, Math.max(RETURN_MS, limits.maxSessionExpiryMs - ageMs));
+      const leftMs = () => limits.maxSessionExpiryMs - toMilliseconds(ageOf(at, clock.wall()));
+      const expireIn = (delayMs: number) => this.#expireIn(name, delayMs);
+      if (wait === undefined) expireIn(Math.max(RETURN_MS, leftMs()));
+      else this.#empty.set(name, wait.hold({ leftMs, expireIn, bytes: () => 0 }));
     }
   }
 
