@@ -189,6 +189,15 @@ export const SAMPLES: readonly Sample[] = [
       wait: { wanted: { retentionPeriodMs: 1000, retentionBytes: 4096 }, leftMs: 500 },
       isImported: true,
     },
+    "table:t": {
+      applied: {},
+      wait: { wanted: { retentionPeriodMs: 1000 }, leftMs: 500 },
+      gap: { from: 1_800_000_000_000, applied: { retentionPeriodMs: 1000 } },
+    },
+  }),
+  samples(broker.LAST_RUN, "ran", 1_800_000_000_000),
+  samples(broker.ABSENCE_WAIT, "absences", {
+    "sessions:absent": { from: 1_800_000_000_000, leftMs: 500 },
   }),
   samples(broker.CLAIMED_RETAINED, "claimed", {
     log: { filters: "log/#", messages: 2, newest: 7, leftMs: 500 },
