@@ -58,7 +58,9 @@ export class Amqp {
     );
     const host = this.host = this.hosts.default;
     this.#publishing.set(host, new Publishing(host, new ToMqtt(host, publisher, limits)));
-    if (configuration.crossing) publisher.copying.push(new FromMqtt(host, publisher));
+    if (configuration.crossing) {
+      publisher.copying.push(new FromMqtt(host, publisher, context.counters));
+    }
   }
 
   /** Restores the queues, exchanges and messages from storage. Throws a StorageFailure. */

@@ -8,6 +8,8 @@ interface AnyDestination {
   readonly name: string;
   readonly provider: Provider;
   published: number;
+  /** True if subscribers get its messages even after their Message Expiry Interval. */
+  readonly deliversExpired?: boolean;
   /** Called when a record has been stored and may be delivered to readers. */
   readonly recorded: (offset: Offset, message: BorrowedMessage, bytes?: number) => void;
 }

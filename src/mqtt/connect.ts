@@ -74,7 +74,7 @@ export function admitConnect(
       access: undefined,
       level,
       cleanStart: packet.cleanStart,
-      bridge: packet.bridge === true || greets(packet.userProperties),
+      bridge: isBridge(packet),
       saguin: isSaguin(packet.userProperties),
       expiry: level === 5 ? packet.sessionExpiry ?? 0 : packet.cleanStart ? 0 : NEVER_SECONDS,
       receiveMaximum: (level === 5 ? packet.receiveMaximum : maxInflightMessages) ??
@@ -169,4 +169,8 @@ function storedWill(will: WillPacket): StoredWill {
     headers: will.properties.userProperties ?? NO_HEADERS,
     user: "",
   };
+}
+
+export function isBridge({ bridge, userProperties }: ConnectPacket): boolean {
+  return bridge === true || greets(userProperties);
 }

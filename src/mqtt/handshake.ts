@@ -7,7 +7,13 @@ import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import type { ConnectRequest, PassedOver, SessionClaim } from "../broker/lifecycle/claim.ts";
 import { keepAliveSeconds } from "./connack.ts";
-import { admitConnect, type ConnectRules, identified, withUserAsClientId } from "./connect.ts";
+import {
+  admitConnect,
+  type ConnectRules,
+  identified,
+  isBridge,
+  withUserAsClientId,
+} from "./connect.ts";
 import type { ConnectPacket } from "./packet.ts";
 import type { Login } from "../storage/contract.ts";
 import type { DialectOf } from "./dialect.ts";
@@ -98,6 +104,7 @@ async function logIn(
       keepAlive: keepAliveSeconds(packet, context.broker.context.limits),
       assignedId: (packet.clientId === "" && !context.rules.clientIdFromUser) || undefined,
       certificate: arrival.certificate,
+      ...isBridge(packet) && { bridge: true },
     };
   }
   const { refused, cause } = identity;

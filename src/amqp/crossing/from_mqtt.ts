@@ -5,6 +5,7 @@ import type {
   Protocol,
   Rights,
 } from "../../broker/publishing/copies.ts";
+import { arrivedExpired } from "../../broker/session/delivery.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/async/in_order.ts";
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
@@ -41,6 +42,7 @@ export class FromMqtt implements Copying {
   constructor(
     private readonly host: VirtualHost,
     private readonly publisher: Publisher,
+    private readonly counters: { deliveriesExpired: number },
   ) {
     this.#topics = host.exchanges.get(CROSSING_EXCHANGE)!;
   }
@@ -109,6 +111,13 @@ export class FromMqtt implements Copying {
     // This may answer an AMQP request, whose `reply_to` became the Response Topic.
     const answers = isServerNamed(routingKey) && host.addressed(routingKey) !== undefined;
     if (!answers && this.#topics.byKey(routingKey).length === 0) return undefined;
+    // It would get a TTL of 0, with which a waiting consumer still takes it.
+    if (
+      arrivedExpired(published) &&
+      !this.publisher.destinations.routes.holder(topic)?.deliversExpired
+    ) {
+      return void this.counters.deliveriesExpired++;
+    }
     const properties = amqpProperties(published, this.#leftOut);
     if (qos > 0) properties.delivery_mode = PERSISTENT_MODE;
     const exchange = answers ? DEFAULT_EXCHANGE : CROSSING_EXCHANGE;

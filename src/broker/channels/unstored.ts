@@ -3,7 +3,7 @@ import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
 import { shedAtOnce } from "../session/shed.ts";
 import { Outgoing } from "../session/outgoing.ts";
-import { admit, type MessageSource, send } from "../session/sending.ts";
+import { admit, type MessageSource, send, type SendingChannel } from "../session/sending.ts";
 
 /**
  * Sends a session a QoS 0 message that the channel could not store, for example on a full disk. If
@@ -14,7 +14,7 @@ import { admit, type MessageSource, send } from "../session/sending.ts";
  */
 export function sendUnstored(
   session: Session,
-  channel: string,
+  channel: SendingChannel,
   message: Message,
   inOrder: boolean,
   context: Context,
@@ -24,10 +24,11 @@ export function sendUnstored(
   const source: MessageSource = {
     kind: "unstored",
     context,
-    channel: { name: channel },
+    channel,
     upcoming: () => [],
   };
   const outgoing = Outgoing.ofChannel({ offset: 0, message });
+  outgoing.atOnce = true;
   const grant = { ...granted, qos: 0 } as const;
   const verdict = admit(source, session, outgoing, grant);
   if (verdict === "skip" || verdict === "denied") return false;

@@ -3,6 +3,7 @@ import { utf8Text } from "../../platform/text/decoding.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { LatestChannel } from "../channels/latest/channel.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
+import { isExpired } from "../session/delivery.ts";
 import {
   answer,
   type ControlDependencies,
@@ -37,8 +38,10 @@ export async function get(
   const correlation = correlationData(request) ?? utf8(key);
   let value: Uint8Array;
   try {
-    const record = await channel.store.get(key);
-    value = record === undefined || channel.isPast(record.message) ? EMPTY : record.message.payload;
+    const message = (await channel.store.get(key))?.message;
+    const isOver = message === undefined || channel.isPast(message) ||
+      !channel.deliversExpired && isExpired(message, deps.context.clock.wall());
+    value = isOver ? EMPTY : message.payload;
   } catch (error) {
     if (!(error instanceof StorageFailure)) throw error;
     deps.context.log.error("cannot read a value for a client", {

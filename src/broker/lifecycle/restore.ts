@@ -123,6 +123,7 @@ export class Restoration {
     if (login === undefined) return;
     const { access, routes } = this.deps;
     const { user, listener } = session.lifetime.login = login;
+    session.lifetime.bridge = login.bridge === true;
     session.identify(
       user,
       // The rules depend on the listener. If no listener was stored, the next CONNECT sets the

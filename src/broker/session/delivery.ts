@@ -51,6 +51,11 @@ export function isOnlyForNow({ properties, headers }: BorrowedMessage): boolean 
   return properties.messageExpiry === 0 && !headers.some(([name]) => name === EXPIRES_HEADER);
 }
 
+/** True if a bridge has brought the message after its expiry. */
+export function arrivedExpired(message: BorrowedMessage): boolean {
+  return message.properties.messageExpiry === 0 && !isOnlyForNow(message);
+}
+
 /**
  * True once the publisher's Message Expiry Interval has run out (MQTT 5 3.3.2.3.3).
  * @param atOnce true if the receiver could take the message when it arrived
@@ -73,8 +78,8 @@ export function expiresAt(message: BorrowedMessage, clock: Clock, atOnce = false
 }
 
 /**
- * Returns undefined if the message has no interval or has expired. Channels still deliver expired
- * messages, but without this property.
+ * Returns undefined if the message has no interval or has expired. Whoever still gets an expired
+ * message of a channel gets it without this property.
  */
 export function channelExpiry(message: BorrowedMessage, clock: Clock): number | undefined {
   if (message.properties.messageExpiry === undefined) return undefined;

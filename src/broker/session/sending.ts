@@ -28,6 +28,12 @@ import type { Session, SubscriptionGrant } from "./session.ts";
 import { lostForSize } from "./shed.ts";
 import { newEntry, type WindowEntry, type WindowSource } from "./window.ts";
 
+export interface SendingChannel {
+  readonly name: string;
+  readonly upgradesQos?: boolean;
+  readonly deliversExpired?: boolean;
+}
+
 export interface MessageSource extends Tracker {
   /**
    * - `broadcast`, `retained`: ordinary topics.
@@ -38,7 +44,7 @@ export interface MessageSource extends Tracker {
    */
   readonly kind: "broadcast" | "retained" | "append" | "latest" | "unstored" | "group" | "share";
   readonly context: Context;
-  readonly channel?: { readonly name: string; readonly upgradesQos?: boolean };
+  readonly channel?: SendingChannel;
   /** Takes the place of the Message Expiry Interval, where settings change its meaning. */
   readonly expiry?: { readonly isExpired: (message: BorrowedMessage, atOnce: boolean) => boolean };
   /** Yields what is due after `message`, for a login back end to decide meanwhile. */
@@ -71,11 +77,28 @@ export function admit(
   grant: SubscriptionGrant,
 ): SendVerdict {
   const verdict = screen(source, outgoing);
-  if (verdict === "send") return admitReceiver(source, session, outgoing, grant);
-  const wasOwed = source.kind === "broadcast" &&
-    (outgoing.permitted || session.mightRead(outgoing.message.topic, undefined));
-  if (verdict === "expired" && wasOwed) source.context.counters.deliveriesExpired++;
+  if (verdict === "skip") return "skip";
+  const { message } = outgoing;
+  if (verdict === "send" || outlivesExpiry(source, session, message)) {
+    return admitReceiver(source, session, outgoing, grant);
+  }
+  const wasOwed = source.kind !== "retained" &&
+    (outgoing.permitted || session.mightRead(message.topic, source.channel?.name));
+  if (wasOwed) source.context.counters.deliveriesExpired++;
   return "skip";
+}
+
+/** Returns true if the session gets this message of a channel even after its expiry. */
+export function outlivesExpiry(
+  { kind, channel }: Pick<MessageSource, "kind" | "channel">,
+  { lifetime, outbox }: Session,
+  message: BorrowedMessage,
+): boolean {
+  if (channel === undefined) return false;
+  // A value stays deleted, so a reader that missed its deletion would keep it for ever.
+  if (kind === "latest" && message.payload.byteLength === 0) return true;
+  // The other broker stores the record too. Only MQTT 5 can mark it as expired for its readers.
+  return channel.deliversExpired === true || lifetime.bridge && outbox.level === 5;
 }
 
 /** Applies the rules that do not depend on the receiver. */
@@ -94,8 +117,7 @@ function hasExpired(
   { message, atOnce }: Outgoing<BorrowedMessage>,
 ): boolean {
   if (source.expiry !== undefined) return source.expiry.isExpired(message, atOnce);
-  // A channel still delivers a record that has expired.
-  if (message.properties.messageExpiry === undefined || source.channel !== undefined) return false;
+  if (message.properties.messageExpiry === undefined) return false;
   return isExpired(message, source.context.clock.wall(), atOnce);
 }
 
@@ -181,7 +203,12 @@ export function hasRoom(source: MessageSource, session: Session, qos: QoS, bytes
  * Returns the value of `Outgoing.atOnce` for a message that arrives now and must be queued.
  * @param ahead the number of messages that are queued before it
  */
-export function arrivesAtOnce(session: Session, message: Message, qos: QoS, ahead = 0): boolean {
+export function arrivesAtOnce(
+  session: Session,
+  message: BorrowedMessage,
+  qos: QoS,
+  ahead = 0,
+): boolean {
   return isOnlyForNow(message) && session.outbox.takesAtOnce(qos, ahead);
 }
 
@@ -303,7 +330,7 @@ function build<M extends BorrowedMessage>(
       labels === "with channel" ? source.channel?.name : undefined,
       outgoing.attempt,
     ),
-    expiry: expires ? expiryOf(source.context, outgoing, labels) : undefined,
+    expiry: expires ? expiryOf(source, session, outgoing, labels) : undefined,
     borrowed: outgoing.borrowed,
   };
   // The remaining interval keeps changing, so a delivery that has one is not reused.
@@ -324,12 +351,16 @@ function labelsOf(
 }
 
 function expiryOf(
-  { clock }: Context,
+  source: MessageSource,
+  session: Session,
   { message, channelOffset }: Outgoing<BorrowedMessage>,
   labels: Labels,
 ) {
+  const { kind, context: { clock } } = source;
   if (channelOffset !== undefined) {
-    return labels === "none" ? undefined : channelExpiry(message, clock);
+    if (labels === "none") return undefined;
+    const isShared = kind === "group" || kind === "share";
+    if (isShared || outlivesExpiry(source, session, message)) return channelExpiry(message, clock);
   }
   // The last second may have ended since the message was admitted.
   return remainingExpiry(message, clock.wall()) || Math.min(message.properties.messageExpiry!, 1);

@@ -66,6 +66,14 @@ export const CHANNEL_KEYS = [
       "published at QoS 0.",
   },
   {
+    path: "channels.*.deliver_expired",
+    kind: flag,
+    default: "false",
+    only: ["append", "latest"],
+    doc: "Whether subscribers also get the messages whose Message Expiry Interval has passed, as " +
+      "an archive may need. Shared subscriptions go by `broker.share.deliver_expired`.",
+  },
+  {
     path: "channels.*.retention_period",
     kind: seconds("1s", undefined, KEEP),
     default: DEFAULT_PERIOD,

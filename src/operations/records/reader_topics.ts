@@ -1,6 +1,8 @@
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import type { ReaderTopics } from "../../broker/channels/append/unread.ts";
 import type { GroupReader } from "../../broker/channels/groups/reader.ts";
+import { isExpired } from "../../broker/session/delivery.ts";
+import { outlivesExpiry } from "../../broker/session/sending.ts";
 import type { Session } from "../../broker/session/session.ts";
 import { isPlain } from "../../broker/subscribing/filter_admission.ts";
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
@@ -26,7 +28,10 @@ export function topicsOfSession(
   if (filters.length === 0) return { filters: undefined, gets: () => true, sure: false };
   return {
     filters: filters.length > MOST_FILTERS ? undefined : filters,
-    gets: (message) => session.grant(message) !== undefined,
+    gets: (message) =>
+      session.grant(message) !== undefined &&
+      (!isExpired(message, broker.context.clock.wall()) ||
+        outlivesExpiry({ kind: "append", channel }, session, message)),
     sure: session.access?.rules.asked === undefined,
   };
 }

@@ -76,6 +76,8 @@ export interface Login {
    * earlier runs in which it stands in for a lost connection. Absent means run 0.
    */
   readonly runs?: readonly number[];
+  /** True for the bridge of another broker. */
+  readonly bridge?: true;
   /** For a bridge with a Will: the lowest offset that its values on the Will's topic can have. */
   readonly statusFrom?: Offset;
   /** Belongs to the session and not to its last login. Absent means that both numbers are 0. */

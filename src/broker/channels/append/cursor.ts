@@ -225,12 +225,14 @@ export class AppendCursor {
    * of the channel. The reader may go on using the cursor meanwhile.
    * @param inUse returns false once the cursor no longer says where its reader stands
    * @param owes decides on a record that matches the topic filters
+   * @param dropsExpired is asked about an owed record below `below`, and returns true to pass it
    * @throws StorageFailure
    */
   async skipOthers(
     below: Offset,
     inUse: () => boolean,
     owes: (record: StoredRecord) => boolean = () => true,
+    dropsExpired?: (record: StoredRecord) => boolean,
   ): Promise<void> {
     const { store, end } = this.channel;
     if (this.#at >= below) return;
@@ -241,8 +243,10 @@ export class AppendCursor {
         if (!this.behind) break;
         fetched = true;
         await this.fetch(this.#gapStart === undefined ? SEARCH_RECORDS : READ_RECORDS);
-      } else if (owes(record)) this.#owedAt = record.offset;
-      else this.#at++;
+      } else if (!owes(record) || record.offset < below && dropsExpired?.(record)) this.#at++;
+      // A record with an interval is judged again by the next search, since it may have expired by then.
+      else if (dropsExpired && record.message.properties.messageExpiry !== undefined) break;
+      else this.#owedAt = record.offset;
     }
     // An offline reader would keep the page in memory.
     if (fetched) this.#leavePage();

@@ -16,10 +16,12 @@ export class GroupExpiry {
   #timerDue = Infinity;
 
   /**
+   * @param hasDeadLetters true if the records are dead letters, whose interval was that of their job
    * @param onExpiry called when an undeliverable record has expired, so that the group can move on
    */
   constructor(
     private readonly configuration: ShareConfiguration,
+    private readonly hasDeadLetters: boolean,
     private readonly context: Pick<Context, "clock" | "timers">,
     private readonly onExpiry: () => void,
   ) {}
@@ -54,7 +56,7 @@ export class GroupExpiry {
    */
   #leftMs({ properties: { messageExpiry = Infinity }, timestamp }: BorrowedMessage): number {
     const { deliverExpired, expiresAfterMs = Infinity } = this.configuration;
-    const lifeMs = Math.min(messageExpiry * 1_000, expiresAfterMs);
+    const lifeMs = Math.min(this.hasDeadLetters ? Infinity : messageExpiry * 1_000, expiresAfterMs);
     if (lifeMs === Infinity || deliverExpired || timestamp === 0n) return Infinity;
     return lifeMs - toMilliseconds(ageOf(timestamp, this.context.clock.wall()));
   }

@@ -160,7 +160,8 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       save: saveTo(channel.store, groupReader(group.name), context.clock),
       flushes: channel.provider.flushes,
     }, context.drain);
-    this.expiry = new GroupExpiry(options, context, () => group.pumpSoon());
+    const hasDeadLetters = channel.policy.deadLetterOf !== undefined;
+    this.expiry = new GroupExpiry(options, hasDeadLetters, context, () => group.pumpSoon());
     this.#unwatch = channel.watch(filters, (record) => this.#recorded(record));
     channel.otherReaders.add(this);
     group.addFeed(this);
@@ -305,6 +306,12 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       below,
       () => this.#state === "reading" || this.#state === "resting",
       ({ offset }) => !this.#acknowledged.covers(offset),
+      ({ offset, message }) => {
+        const isOver = message.properties.messageExpiry !== undefined &&
+          this.expiry.isExpired(message, this.#atOnce.has(offset));
+        if (isOver) this.context.counters.shareDropped("expired");
+        return isOver;
+      },
     );
     await this.position.storeIfBelow(below);
   }

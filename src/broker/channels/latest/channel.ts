@@ -31,6 +31,7 @@ const CACHED_TOPICS = 8_192;
 const BETWEEN_OFFSETS = 0.5;
 
 export interface LatestPolicy {
+  readonly deliverExpired?: boolean;
   /** The age in ms at which a value is deleted, or undefined if values are kept forever. */
   readonly retentionPeriodMs: number | undefined;
   /**
@@ -79,6 +80,10 @@ export class LatestChannel {
     readonly holds: (topic: string) => boolean,
   ) {
     this.arrivals = new CommitOrder(store.next());
+  }
+
+  get deliversExpired(): boolean {
+    return this.policy.deliverExpired === true;
   }
 
   // -------------------------------------------------------------------------------------- changes

@@ -26,7 +26,14 @@ import { WaitingValues } from "./waiting_values.ts";
 import { type DeliverySource, QUANTUM } from "../../session/outbox.ts";
 import { type LatestStore, type ScanFilter, StorageClosed } from "../../../storage/contract.ts";
 import { Outgoing } from "../../session/outgoing.ts";
-import { admit, type MessageSource, qosOf, send } from "../../session/sending.ts";
+import {
+  admit,
+  arrivesAtOnce,
+  type MessageSource,
+  qosOf,
+  send,
+  type SendingChannel,
+} from "../../session/sending.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
 import { Erasures } from "../../erasures.ts";
 
@@ -36,8 +43,7 @@ import { Erasures } from "../../erasures.ts";
  */
 const WAITING_SHARE = 1 / 4;
 
-interface ViewedChannel {
-  readonly name: string;
+interface ViewedChannel extends SendingChannel {
   readonly store: LatestStore;
   readonly arrivals: CommitOrder;
   superseded: number;
@@ -244,10 +250,13 @@ export class LatestView implements DeliverySource, MessageSource {
       }
       return;
     }
-    if (
-      !this.#busy && this.session.outbox.canSend() && this.#offer(outgoing, grant) !== "blocked"
-    ) return;
-    this.#keep(record, order);
+    const { session } = this;
+    const qos = qosOf(this, record.message, grant);
+    const atOnce = outgoing.atOnce = arrivesAtOnce(session, record.message, qos, this.waiting);
+    if (!this.#busy && session.outbox.canSend() && this.#offer(outgoing, grant) !== "blocked") {
+      return;
+    }
+    this.#keep(record, order, atOnce);
     this.session.outbox.wait(this);
   }
 
@@ -264,10 +273,10 @@ export class LatestView implements DeliverySource, MessageSource {
       ? undefined
       : this.#unstored ??= new UnstoredTopics(session.outbox.queueBytes * WAITING_SHARE);
     const inOrder = !this.#busy && !this.storing && (unstored?.fits(topic) ?? true);
-    if (sendUnstored(session, channel.name, message, inOrder, context)) unstored?.add(topic);
+    if (sendUnstored(session, channel, message, inOrder, context)) unstored?.add(topic);
   }
 
-  #keep(record: StoredRecord, order: number): void {
+  #keep(record: StoredRecord, order: number, atOnce: boolean): void {
     const { topic } = record.message;
     const waiting = this.#waiting.get(topic);
     if (waiting !== undefined) {
@@ -278,7 +287,7 @@ export class LatestView implements DeliverySource, MessageSource {
       // Once a change has been spilled, later changes are read back from the store with it.
       this.#waiting.delete(topic);
       this.#spill(record.offset);
-    } else if (!this.#waiting.put(record, order, Erasures.from(this.channel.store))) {
+    } else if (!this.#waiting.put(record, order, Erasures.from(this.channel.store), atOnce)) {
       this.#spill(record.offset);
     }
   }
@@ -312,9 +321,11 @@ export class LatestView implements DeliverySource, MessageSource {
     if (this.#scan !== undefined) return this.#stepScan(this.#scan);
     const first = this.#waiting.first();
     if (first !== undefined) {
-      const { record, order, erasures } = first;
+      const { record, order, erasures, atOnce } = first;
       const isErased = erasures.hasValue(record.message, record.offset);
-      if (!isErased && this.#offerOlder(record, order, false) === "blocked") return "blocked";
+      if (!isErased && this.#offerOlder(record, order, false, atOnce) === "blocked") {
+        return "blocked";
+      }
       this.#waiting.delete(record.message.topic);
       return "moved";
     }
@@ -394,11 +405,13 @@ export class LatestView implements DeliverySource, MessageSource {
     record: StoredRecord,
     order: number,
     asState: boolean,
+    atOnce = false,
   ): "sent" | "skipped" | "blocked" {
     const grant = this.session.grant(record.message);
     if (grant === undefined || this.channel.isPast(record.message)) return "skipped";
     const outgoing = Outgoing.ofChannel(record, order);
     outgoing.asState = asState;
+    outgoing.atOnce = atOnce;
     return this.#offer(outgoing, grant);
   }
 

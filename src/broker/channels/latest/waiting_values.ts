@@ -15,6 +15,8 @@ interface WaitingValue {
   readonly order: number;
   readonly bytes: number;
   readonly erasures: Erasures;
+  /** True if it is only for now, and the client could take it when it arrived. */
+  readonly atOnce: boolean;
 }
 
 /**
@@ -48,7 +50,7 @@ export class WaitingValues {
    * Returns false if the new value does not fit within the size limit. An older value of the topic
    * is removed even then. An empty queue accepts a value of any size.
    */
-  put(record: StoredRecord, order: number, erasures: Erasures): boolean {
+  put(record: StoredRecord, order: number, erasures: Erasures, atOnce: boolean): boolean {
     const { topic } = record.message;
     const bytes = recordSize(record.message) + WAITING_BYTES;
     const old = this.#values.get(topic);
@@ -57,7 +59,7 @@ export class WaitingValues {
       this.delete(topic);
       return false;
     }
-    this.#values.set(topic, { record, order, bytes, erasures });
+    this.#values.set(topic, { record, order, bytes, erasures, atOnce });
     this.#bytes = others + bytes;
     return true;
   }
