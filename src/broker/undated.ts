@@ -111,7 +111,7 @@ export class UndatedRetention {
     kind: "values" | "deletions",
     now: Nanoseconds,
     periodMs: number | undefined,
-    isKept?: (topic: string) => boolean,
+    isKept?: (topic: string, offset: Offset) => boolean,
   ): Promise<Removed> {
     if (periodMs === undefined) return { removed: 0, freed: 0 };
     const before = now - fromMilliseconds(periodMs);
@@ -122,7 +122,7 @@ export class UndatedRetention {
         kind === "values" ? before : 0n,
         kind === "values" ? 0n : before,
         (offset, at, topic) => {
-          if (isKept?.(topic)) return true;
+          if (isKept?.(topic, offset)) return true;
           if (offset < keptFrom || !isUndated(at, now)) return false;
           lowest = Math.min(lowest, offset);
           end = Math.max(end, offset + 1);

@@ -14,13 +14,17 @@ const FILTERS_PER_READ = 256;
 /** A special offset that means "nothing is left to deliver". */
 export const NOTHING: Offset = Infinity;
 
-/**
- * A range of offsets in which a session has missed deletions. A subscription normally gets stored
- * deletions only if it asks for them, but those in this range are always sent.
- */
-export interface OwedDeletions {
-  readonly from: Offset;
-  readonly below: Offset;
+export interface ValueFilter extends ScanFilter {
+  /** The session may have missed the deletions from this offset on, so it gets them without asking. */
+  readonly owedFrom?: Offset | undefined;
+}
+
+function storeFilter({ filter, from, deletions, owedFrom = NOTHING }: ValueFilter): ScanFilter {
+  return { filter, from, deletions: deletions || owedFrom !== NOTHING };
+}
+
+function takesDeletion({ deletions, owedFrom = NOTHING }: ValueFilter, offset: Offset): boolean {
+  return deletions || offset >= owedFrom;
 }
 
 export type ScanKind =
@@ -41,24 +45,24 @@ export type ScanKind =
  */
 export class LatestScan {
   /** The filters that have not been scanned completely, including the current one. */
-  readonly #left = new Map<string, ScanFilter>();
+  readonly #left = new Map<string, ValueFilter>();
   readonly #order = this.#left.values();
-  #current: ScanFilter | undefined;
+  #current: ValueFilter | undefined;
   #storeScan: Scan | undefined;
   #page: readonly StoredRecord[] = [];
   #pageAt = 0;
   #pageValues = FIRST_PAGE_VALUES;
   /** Values that match these filters were already returned. */
-  readonly #walkedFilters: ScanFilter[] = [];
+  readonly #walkedFilters: ValueFilter[] = [];
   /** Built from `#walkedFilters` on first use, to avoid returning a topic twice. */
-  #walkedTree: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
+  #walkedTree: SubscriptionTree<ValueFilter, ValueFilter> | undefined;
   #stepped = false;
   #begun = false;
   /**
    * The values that were read in advance are all used before storage is read again. This keeps a
    * newer value from coming before an older one.
    */
-  readonly #ahead = new Map<ScanFilter, readonly StoredRecord[]>();
+  readonly #ahead = new Map<ValueFilter, readonly StoredRecord[]>();
   #pageIsLast = false;
   /**
    * Counts down the reads that must fetch only one filter. A read of several filters returns
@@ -74,15 +78,10 @@ export class LatestScan {
   readonly #erasures: Erasures;
   reading = false;
 
-  /**
-   * If `owedDeletions` is given, the scan reports the deletion of a value only if it happened in
-   * that range.
-   */
   constructor(
     readonly kind: ScanKind,
     private readonly store: LatestStore,
-    filters: readonly ScanFilter[],
-    readonly owedDeletions: OwedDeletions | undefined,
+    filters: readonly ValueFilter[],
   ) {
     this.#erasures = Erasures.from(store);
     for (const filter of filters) this.#left.set(filter.filter, filter);
@@ -114,10 +113,20 @@ export class LatestScan {
     return lowest;
   }
 
-  /** If the scan already has that filter, the filter is scanned again from the beginning. */
-  add(added: ScanFilter): void {
+  /** Returns the lowest offset of a deletion that this filter, or by default any, still owes. */
+  owedFrom(filter?: string): Offset {
+    if (filter !== undefined) return this.#left.get(filter)?.owedFrom ?? NOTHING;
+    return this.#left.values().reduce(
+      (low, { owedFrom = NOTHING }) => Math.min(low, owedFrom),
+      NOTHING,
+    );
+  }
+
+  /** If the scan already has that filter, it starts that again, and keeps the deletions that it owes. */
+  add(added: ValueFilter): void {
+    const owedFrom = Math.min(added.owedFrom ?? NOTHING, this.owedFrom(added.filter));
     this.drop(added.filter);
-    this.#left.set(added.filter, added);
+    this.#left.set(added.filter, { ...added, owedFrom });
   }
 
   drop(filter: string): void {
@@ -172,10 +181,7 @@ export class LatestScan {
     const { offset, message } = record;
     if (this.#erasures.hasValue(message, offset)) return false;
     const deletion = message.payload.byteLength === 0;
-    const { owedDeletions } = this;
-    if (deletion && owedDeletions !== undefined) {
-      if (offset < owedDeletions.from || offset >= owedDeletions.below) return false;
-    }
+    if (deletion && !takesDeletion(this.#current!, offset)) return false;
     if (this.#walkedFilters.length === 0) return true;
     if (this.#walkedTree === undefined) {
       this.#walkedTree = new SubscriptionTree();
@@ -183,7 +189,7 @@ export class LatestScan {
     }
     let served = false;
     this.#walkedTree.match(message.topic, (walked) => {
-      served ||= offset >= walked.from && (!deletion || walked.deletions);
+      served ||= offset >= walked.from && (!deletion || takesDeletion(walked, offset));
     });
     return !served;
   }
@@ -203,7 +209,7 @@ export class LatestScan {
     (this.#holds ??= readerMemory.meter(this))(most);
     try {
       if (this.#readsTogether()) return await this.#readTogether(most);
-      const { filter, from, deletions } = current;
+      const { filter, from, deletions } = storeFilter(current);
       const scan = this.#storeScan ??= this.store.scan(filter, from, deletions);
       const page = await scan.next(this.#pageValues, most);
       if (this.#storeScan !== scan) return;
@@ -221,7 +227,7 @@ export class LatestScan {
 
   async #readTogether(maxBytes: number): Promise<void> {
     const filters = [...this.#left.values().take(FILTERS_PER_READ)];
-    const sets = await this.store.readTogether!(filters, maxBytes);
+    const sets = await this.store.readTogether!(filters.map(storeFilter), maxBytes);
     sets.forEach((values, i) => this.#ahead.set(filters[i], values));
     this.#holds!(sets.flat().reduce((sum, { message }) => sum + recordSize(message), 0));
     this.#singleReads = sets.length === 0 ? this.#backoff : 0;
@@ -229,7 +235,7 @@ export class LatestScan {
   }
 
   /** Returns false if nothing was read in advance for `current`. */
-  #openAhead(current: ScanFilter): boolean {
+  #openAhead(current: ValueFilter): boolean {
     const values = this.#ahead.get(current);
     if (values === undefined) {
       // Any values that are left belong to filters that were dropped.
@@ -253,7 +259,7 @@ export class LatestScan {
     this.#pageValues = Math.max(1, Math.min(PAGE_VALUES, Math.floor(PAGE_BYTES / mean)));
   }
 
-  #walked(current: ScanFilter): void {
+  #walked(current: ValueFilter): void {
     this.#left.delete(current.filter);
     this.#walkedFilters.push(current);
     this.#walkedTree?.add(current.filter, current, current);

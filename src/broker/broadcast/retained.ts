@@ -163,7 +163,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
     const request = {
       subscribe: this.#subscribes,
-      scan: new LatestScan("state", this.deps.store, wanted, undefined),
+      scan: new LatestScan("state", this.deps.store, wanted),
       point: openLiveQueue(this.session, this.context).end,
       wasRetained: undefined,
     };

@@ -23,6 +23,7 @@ const CAUSES = {
   storage_full: "% to full storage (max_bytes)",
   disk_full: "% to a lack of disk space",
   low_memory: "% to a lack of memory (limits.memory)",
+  deletions_full: "% to the limit on the deletions that a latest channel keeps for absent readers",
   too_large: "% to a client's Maximum Packet Size",
   // A large backlog in a channel is not counted to its end.
   session_expired: "at least % to an expired session (max_session_expiry)",

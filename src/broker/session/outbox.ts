@@ -37,6 +37,8 @@ export interface DeliverySource {
   owesValues?(filters: readonly string[] | undefined): boolean;
   /** True while the source's next value waits for the broker, and not for room in the window. */
   readonly awaitsValues?: boolean;
+  /** A `latest` channel's name, and the lowest offset of a deletion that the client may lack. */
+  readonly deletionsFrom?: readonly [channel: string, offset: Offset];
 }
 
 type Sources = Set<DeliverySource> | DeliverySource | undefined;
@@ -147,6 +149,14 @@ export class Outbox implements BurstReader {
   get awaitsValues(): boolean {
     for (const source of this.#allSources()) if (source.awaitsValues) return true;
     return false;
+  }
+
+  /** Undefined if the session reads no `latest` channel. */
+  get deletionsFrom(): (readonly [channel: string, offset: Offset])[] | undefined {
+    const all = [...this.#allSources()].map(({ deletionsFrom }) => deletionsFrom).filter((each) =>
+      each !== undefined
+    );
+    return all.length === 0 ? undefined : all;
   }
 
   passedValue(): void {

@@ -24,13 +24,17 @@ export function sessionRecord(session: Session): SessionRecord {
 
 /** Adds to a login what the session keeps from one connection to the next. */
 export function storedLogin(
-  { lifetime }: Session,
+  session: Session,
   login: Login | undefined,
-  { isCapped }: Pick<Session["lifetime"], "isCapped"> = lifetime,
+  { isCapped }: Pick<Session["lifetime"], "isCapped"> = session.lifetime,
 ): Login | undefined {
-  const { epoch, refusedReleases } = lifetime;
-  if (login !== undefined && login.isCapped !== isCapped) login = { ...login, isCapped };
-  if (login === undefined || epoch + refusedReleases === 0 && !login.packetIds) return login;
+  if (login === undefined) return undefined;
+  const { lifetime, lifetime: { epoch, refusedReleases }, durable, outbox } = session;
+  if (login.isCapped !== isCapped) login = { ...login, isCapped };
+  const live = durable ? outbox.deletionsFrom : undefined;
+  const deletionsFrom = lifetime.joined ? live : lifetime.login?.deletionsFrom;
+  if (login.deletionsFrom !== deletionsFrom) login = { ...login, deletionsFrom };
+  if (epoch + refusedReleases === 0 && !login.packetIds) return login;
   return { ...login, packetIds: { epoch, refusedReleases } };
 }
 

@@ -99,8 +99,9 @@ export const CHANNEL_KEYS = [
     kind: seconds("1s", undefined, "as long as the channel"),
     default: "1d",
     only: LATEST,
-    doc: "How long the channel remembers that a value was deleted, so that it can tell " +
-      "subscribers that were offline at the time.",
+    doc:
+      "How long the channel remembers that a value was deleted. It remembers for longer while a " +
+      "durable session has yet to get the deletion.",
   },
   {
     path: "channels.*.visibility_timeout",

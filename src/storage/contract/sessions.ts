@@ -84,6 +84,11 @@ export interface Login {
   readonly packetIds?: { readonly epoch: number; readonly refusedReleases: number };
   /** True if the session's expiry is the broker's limit. If it is absent, an expiry at the limit counts as that. */
   readonly isCapped?: boolean;
+  /**
+   * Belongs to the session too. For each `latest` channel that it reads, it has had the deletions below
+   * this offset. Without an entry it may lack any of them.
+   */
+  readonly deletionsFrom?: readonly (readonly [channel: string, offset: Offset])[];
   readonly passwordMark?: string;
   /** The login source that admitted the user. It is absent for password files and certificates. */
   readonly source?: "users" | "jwt" | "http";

@@ -340,7 +340,7 @@ Deno.test("Q16 filters that are read together get the values that they get one b
     fc.asyncProperty(fc.array(filter, { minLength: 2, maxLength: 6 }), async (filters) => {
       const [together, oneByOne] = await Promise.all([store, single].map(async (source) => {
         const [scan, topics] = [
-          new LatestScan("state", source, filters, undefined),
+          new LatestScan("state", source, filters),
           [] as string[],
         ];
         while (scan.filter !== undefined) {

@@ -16,6 +16,7 @@ import { SubscriptionTree } from "../../../topics/tree.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
 import { CommitOrder } from "./commit_order.ts";
+import { type DeletionReaders, KeptDeletions } from "./kept_deletions.ts";
 import { LatestView, type ViewRequest } from "./view.ts";
 import { Outgoing } from "../../session/outgoing.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../../destination.ts";
@@ -35,8 +36,8 @@ export interface LatestPolicy {
   /** The age in ms at which a value is deleted, or undefined if values are kept forever. */
   readonly retentionPeriodMs: number | undefined;
   /**
-   * The age in ms at which a stored deletion marker is removed, or undefined if markers are kept
-   * forever.
+   * The age in ms at which a stored deletion marker is removed unless a durable session lacks it,
+   * or undefined if markers are kept forever.
    */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
@@ -61,6 +62,7 @@ export class LatestChannel {
    */
   readonly watchers: ((offset: Offset, message: BorrowedMessage) => void)[] = [];
   readonly arrivals: CommitOrder;
+  readonly deletions: KeptDeletions;
   readonly #sentBeforeStart = new WeakMap<Session, Set<Offset>>();
   readonly #views = new Map<Session, LatestView>();
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
@@ -78,8 +80,10 @@ export class LatestChannel {
     public policy: LatestPolicy,
     private readonly context: Context,
     readonly holds: (topic: string) => boolean,
+    readers?: DeletionReaders,
   ) {
     this.arrivals = new CommitOrder(store.next());
+    this.deletions = new KeptDeletions(this, readers, context);
   }
 
   get deliversExpired(): boolean {
@@ -161,6 +165,15 @@ export class LatestChannel {
   }
 
   /**
+   * Joins a session by the subscriptions that it already has. It gets the whole state, and the deletions
+   * from an offset on.
+   */
+  joinUnasked(session: Session, filters: readonly string[], deletionsFrom: Offset): void {
+    const requests = filters.map((filter) => ({ filter, stateScan: false, deletions: false }));
+    this.join(session, requests).catchUp(deletionsFrom);
+  }
+
+  /**
    * Remembers which values were in flight to `session` at QoS 2 when the broker restarted. These
    * values are skipped when delivery resumes, so that the client gets no duplicates.
    */
@@ -205,12 +218,7 @@ export class LatestChannel {
     const { retentionPeriodMs, deletionRetentionPeriodMs } = this.policy;
     const undated = new UndatedRetention(this.provider, this.context);
     const values = await undated.trimLatest(this.store, "values", now, retentionPeriodMs);
-    const markers = await undated.trimLatest(
-      this.store,
-      "deletions",
-      now,
-      deletionRetentionPeriodMs,
-    );
+    const markers = await this.deletions.sweep(now, deletionRetentionPeriodMs);
     const removed = values.removed + markers.removed;
     if (removed === 0) return;
     this.retentionRemoved += removed;

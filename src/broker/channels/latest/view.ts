@@ -16,15 +16,15 @@ import type { CommitOrder } from "./commit_order.ts";
 import {
   LatestScan,
   NOTHING,
-  type OwedDeletions,
   type ScanKind,
+  type ValueFilter,
 } from "../../broadcast/latest_scan.ts";
 import { TopicsInFlight } from "./topics_in_flight.ts";
 import { sendUnstored } from "../unstored.ts";
 import { SentValues, UnstoredTopics } from "./sent_values.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { type DeliverySource, QUANTUM } from "../../session/outbox.ts";
-import { type LatestStore, type ScanFilter, StorageClosed } from "../../../storage/contract.ts";
+import { type LatestStore, StorageClosed } from "../../../storage/contract.ts";
 import { Outgoing } from "../../session/outgoing.ts";
 import {
   admit,
@@ -104,11 +104,10 @@ export class LatestView implements DeliverySource, MessageSource {
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
   /**
-   * The offset range of the deletions that were waiting to be sent when the client disconnected.
-   * When the client reconnects, it gets only the deletions in this range. It is not told about
-   * topics that were deleted while it was offline.
+   * The lowest offset of a deletion that the next resume must bring. It waited when the client left,
+   * was made in its absence, or could not be sent.
    */
-  #owedDeletions: OwedDeletions | undefined;
+  #missedDeletion: Offset = NOTHING;
   /**
    * True from a disconnect or a broker restart until delivery starts on the session's next
    * connection.
@@ -195,9 +194,11 @@ export class LatestView implements DeliverySource, MessageSource {
     const scan = this.#scanToJoin();
     for (const { filter, deletions } of wanting) {
       // A running scan of the same filter can be dropped, because the new scan sends all current
-      // values.
-      if (this.#scan?.owedDeletions === undefined) this.#scan?.drop(filter);
-      scan.add({ filter, from: FIRST_OFFSET, deletions });
+      // values, and takes over the deletions that are owed.
+      const running = this.#scan?.kind === "changes" ? undefined : this.#scan;
+      const owedFrom = running?.owedFrom(filter);
+      running?.drop(filter);
+      scan.add({ filter, from: FIRST_OFFSET, deletions, owedFrom });
     }
     this.session.outbox.wake(this);
   }
@@ -221,12 +222,8 @@ export class LatestView implements DeliverySource, MessageSource {
     return scan;
   }
 
-  #newScan(
-    kind: ScanKind,
-    filters: readonly ScanFilter[],
-    owedDeletions?: OwedDeletions,
-  ): LatestScan {
-    return new LatestScan(kind, this.channel.store, filters, owedDeletions);
+  #newScan(kind: ScanKind, filters: readonly ValueFilter[]): LatestScan {
+    return new LatestScan(kind, this.channel.store, filters);
   }
 
   // -------------------------------------------------------------------------------------- changes
@@ -248,6 +245,7 @@ export class LatestView implements DeliverySource, MessageSource {
       if (grant.qos > 0 && record.offset > 0) {
         this.#resumeFrom = Math.min(this.#resumeFrom, record.offset);
       }
+      this.#missed(record.offset, record.message);
       return;
     }
     const { session } = this;
@@ -362,7 +360,9 @@ export class LatestView implements DeliverySource, MessageSource {
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
     const newerSent = scan.kind === "changes" && this.#unstored?.has(topic) === true;
-    if (!newerWaits && !newerSent && !sent && this.channel.holds(topic)) {
+    const isOwed = offset >= scan.owedFrom(scan.filter);
+    const isPast = isOwed ? this.#isPast(record.message) : this.channel.isPast(record.message);
+    if (!newerWaits && !newerSent && !sent && !isPast && this.channel.holds(topic)) {
       const outcome = this.#offerOlder(record, offset, scan.kind !== "changes");
       if (outcome === "blocked") return false;
       this.#waiting.delete(topic);
@@ -396,11 +396,21 @@ export class LatestView implements DeliverySource, MessageSource {
   #readBack(): void {
     const from = this.#spilled;
     this.#spilled = NOTHING;
-    const filters = [...this.filters].map((filter) => ({ filter, from, deletions: true }));
-    this.#scan = this.#newScan("changes", filters, { from, below: NOTHING });
+    const filters = [...this.filters].map((filter) => ({
+      filter,
+      from,
+      deletions: false,
+      owedFrom: from,
+    }));
+    this.#scan = this.#newScan("changes", filters);
   }
 
-  /** Offers a value that does not come straight from its commit, and so may be past retention. */
+  /** A deletion that the session is owed is sent at any age. */
+  #isPast(message: Message): boolean {
+    return !isDeletion(message) && this.channel.isPast(message);
+  }
+
+  /** Offers a value that does not come straight from its commit. */
   #offerOlder(
     record: StoredRecord,
     order: number,
@@ -408,7 +418,7 @@ export class LatestView implements DeliverySource, MessageSource {
     atOnce = false,
   ): "sent" | "skipped" | "blocked" {
     const grant = this.session.grant(record.message);
-    if (grant === undefined || this.channel.isPast(record.message)) return "skipped";
+    if (grant === undefined) return "skipped";
     const outgoing = Outgoing.ofChannel(record, order);
     outgoing.asState = asState;
     outgoing.atOnce = atOnce;
@@ -424,7 +434,10 @@ export class LatestView implements DeliverySource, MessageSource {
       session.outbox.park(this);
       return "blocked";
     }
-    if (verdict === "denied") this.#refuse(outgoing.channelOffset!, qosOf(this, message, grant));
+    if (verdict === "denied") {
+      this.#refuse(outgoing.channelOffset!, qosOf(this, message, grant));
+      this.#missed(outgoing.channelOffset!, message);
+    }
     if (verdict !== "send") return "skipped";
     const sent = send(this, session, outgoing, grant);
     if (sent === "too large") {
@@ -470,6 +483,7 @@ export class LatestView implements DeliverySource, MessageSource {
   #tooLarge(record: StoredRecord): void {
     const { session, channel } = this;
     if (record.offset > 0) this.#held = Math.min(this.#held, record.offset);
+    this.#missed(record.offset, record.message);
     this.context.log.warn("a value is larger than the Maximum Packet Size of its subscriber", {
       channel: channel.name,
       client: session.clientId,
@@ -516,9 +530,10 @@ export class LatestView implements DeliverySource, MessageSource {
     if (this.#closed) return this.#resendLeft(entry);
     const { message } = entry.delivery;
     const superseded = this.#inFlight.supersedes(message.topic, entry.offset);
-    if (!superseded && !denied && !this.channel.isPast(message)) return true;
+    if (!superseded && !denied && !this.#isPast(message)) return true;
     if (superseded || denied) {
       this.#resumeFrom = Math.min(this.#resumeFrom, Math.ceil(entry.offset));
+      this.#missed(Math.ceil(entry.offset), message);
     }
     if (endedByRelease(entry)) return true;
     this.#inFlight.leave(message.topic);
@@ -536,7 +551,7 @@ export class LatestView implements DeliverySource, MessageSource {
   // ------------------------------------------------------------------------------------- resuming
 
   detached(): void {
-    this.#owedDeletions = this.#deletionsOwed();
+    this.#missedDeletion = this.#unsentDeletion();
     this.#resumeFrom = this.#owedFrom();
     this.#scan = undefined;
     this.#nextScan = undefined;
@@ -548,39 +563,59 @@ export class LatestView implements DeliverySource, MessageSource {
     this.#resuming = true;
   }
 
-  #deletionsOwed(): OwedDeletions | undefined {
-    let from = Math.min(this.#waiting.lowest(), this.#spilled);
-    let below = from === NOTHING ? 0 : NOTHING;
-    for (const owed of [this.#owedDeletions, this.#scan?.owedDeletions]) {
-      if (owed === undefined) continue;
-      from = Math.min(from, owed.from);
-      below = Math.max(below, owed.below);
+  #unsentDeletion(): Offset {
+    return Math.min(
+      this.#missedDeletion,
+      this.#scan?.owedFrom() ?? NOTHING,
+      this.#nextScan?.owedFrom() ?? NOTHING,
+      this.#waiting.lowest(),
+      this.#spilled,
+    );
+  }
+
+  /** A restart forgets the deliveries in flight, so these count too. */
+  get deletionsFrom(): readonly [channel: string, offset: Offset] {
+    let from = Math.min(this.#unsentDeletion(), this.channel.arrivals.end);
+    for (const { source, offset, delivery } of this.session.outbox.window.entries()) {
+      if (source === this && isDeletion(delivery.message)) from = Math.min(from, Math.ceil(offset));
     }
-    if (from === NOTHING) return undefined;
-    return { from, below: Math.min(below, this.channel.arrivals.end) };
+    return [this.channel.name, from];
+  }
+
+  /** Notes a change that the client has not got, if it is a stored deletion. */
+  #missed(offset: Offset, message: Message): void {
+    if (offset > 0 && isDeletion(message)) {
+      this.#missedDeletion = Math.min(this.#missedDeletion, offset);
+    }
+  }
+
+  /** Makes the session get the whole state, and the deletions from this offset on, as at a resume. */
+  catchUp(deletionsFrom: Offset): void {
+    this.#resumeFrom = FIRST_OFFSET;
+    this.#missedDeletion = Math.min(this.#missedDeletion, deletionsFrom);
+    this.#resuming = true;
+    this.session.outbox.wake(this);
   }
 
   /**
    * A QoS 0 subscription gets the current value of every matching topic again. A QoS 1 or 2
-   * subscription continues at the lowest offset that was not delivered.
+   * subscription continues at the lowest offset that was not delivered. Both get the deletions that they have missed.
    */
   #resume(): void {
     this.#resuming = false;
     this.#givenUp = undefined;
     const resumeFrom = Math.min(this.#resumeFrom, this.#held);
-    const owedDeletions = this.#owedDeletions;
+    const owedFrom = this.#missedDeletion;
     this.#resumeFrom = NOTHING;
-    this.#owedDeletions = undefined;
-    const filters: ScanFilter[] = [];
+    this.#missedDeletion = NOTHING;
+    const filters: ValueFilter[] = [];
     for (const filter of this.filters) {
       const subscription = this.session.subscriptions.get(filter);
       if (subscription === undefined) continue;
       const from = subscription.qos === 0 ? FIRST_OFFSET : resumeFrom;
-      if (from !== NOTHING) {
-        filters.push({ filter, from, deletions: owedDeletions !== undefined });
-      }
+      if (from !== NOTHING) filters.push({ filter, from, deletions: false, owedFrom });
     }
-    if (filters.length > 0) this.#scan = this.#newScan("resume", filters, owedDeletions);
+    if (filters.length > 0) this.#scan = this.#newScan("resume", filters);
   }
 
   close(): void {
@@ -598,4 +633,8 @@ function endedByRelease(entry: WindowEntry): boolean {
   if (entry.qos !== 2) return false;
   entry.state = "released";
   return true;
+}
+
+function isDeletion({ payload }: Message): boolean {
+  return payload.byteLength === 0;
 }

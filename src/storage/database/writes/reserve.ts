@@ -72,8 +72,8 @@ function hasLongProgress({ filterProgress }: Position): boolean {
 
 /**
  * Returns a single write without the part that must not hold it up by finding no room or meeting damage.
- * That is a deletion's note of its times, or what keeps a position from repeating records. Returns
- * undefined for any other writes.
+ * That is a deletion's note of its times, or what keeps a position from repeating records, or a
+ * session from repeating deletions. Returns undefined for any other writes.
  */
 export function withoutExtras(writes: readonly Write[]): Write[] | undefined {
   const [write] = writes;
@@ -82,6 +82,10 @@ export function withoutExtras(writes: readonly Write[]): Write[] | undefined {
     const { beginnings } = write.position.filterProgress!;
     const filterProgress = beginnings === undefined ? {} : { beginnings };
     return [{ ...write, position: { ...write.position, filterProgress } }];
+  }
+  if (write.op === "saveSession" && write.record.login?.deletionsFrom !== undefined) {
+    const login = { ...write.record.login, deletionsFrom: undefined };
+    return [{ ...write, record: { ...write.record, login } }];
   }
   return isNotedDeletion(write) ? [{ ...write, noted: undefined }] : undefined;
 }
