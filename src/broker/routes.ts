@@ -114,6 +114,11 @@ export class Routes<Channel extends Destination = Destination> {
     return this.#holders.touched(filter).map((placement) => placement.channel);
   }
 
+  /** Returns the channels that hold topics of `filter`, each with the part of it that it holds. */
+  holding(filter: string): { filter: string; value: Placement<Channel> }[] {
+    return this.#holders.holding(filter);
+  }
+
   /** Returns the queue channel that covers all topics matching `filter`. */
   insideQueue(filter: string): Channel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;

@@ -6,6 +6,7 @@ import { type Message, type Offset, recordSize, type StoredRecord } from "../../
 import { isPayloadPart } from "../../storage/logs/shared_payload.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { RestoredHandover } from "../channels/groups/handovers.ts";
+import { olderMessagesOf } from "../channels/older/older_messages.ts";
 import type { Context } from "../context.ts";
 import type { AbsenceWait } from "../deletions/absence_wait.ts";
 import { channelLabels } from "../session/delivery.ts";
@@ -252,12 +253,16 @@ export class Restoration {
     const concerned = onlyFor === ""
       ? this.deps.broadcast.subscribers(message.topic)
       : [this.sessions.registry.get(onlyFor)];
+    const channel = this.deps.routes.holder(message.topic);
     for (const session of concerned) {
       if (session === undefined || sentToSessions.has(session)) continue;
       if (offset < this.#sessions.get(session)! || !owed(session, record)) continue;
       const reader = logReaders.of(session)!;
       if (onlyFor === "") reader.restore(entry);
       else reader.oweCopy(entry);
+      if (channel !== undefined && channel.kind !== "queue") {
+        olderMessagesOf(channel, this.context).restored(session, record);
+      }
       if (reader.excess > 0) this.#noteExcess(session, session.lifetime.awaySince, message);
       owers++;
     }

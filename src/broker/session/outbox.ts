@@ -84,6 +84,8 @@ export class Outbox implements BurstReader {
   #pumping: DeliverySource | undefined;
   /** True if the source that is being pumped has parked itself. */
   #parked = false;
+  /** What keeps parked sources behind other sources. Each returns true for as long as it does. */
+  #holds: Map<object, () => boolean> | undefined;
   #hasFitted = true;
   #valuesPassed = 0;
   /** Called after each turn of the sources, and when the connection closes. */
@@ -237,6 +239,19 @@ export class Outbox implements BurstReader {
     this.#schedulePump();
   }
 
+  /** Wakes the parked sources after the first turn that leaves `holds` false. */
+  wakeAfter(key: object, holds: () => boolean): void {
+    (this.#holds ??= new Map()).set(key, holds);
+  }
+
+  /** Returns true if a hold has ended. */
+  #endHolds(holds: Map<object, () => boolean>): boolean {
+    const before = holds.size;
+    for (const [key, lasts] of holds) if (!lasts()) holds.delete(key);
+    if (holds.size === 0) this.#holds = undefined;
+    return holds.size < before;
+  }
+
   /** Lets the shared subscriptions try again, because the broadcast log may have left them room. */
   wakeLogSharers(): void {
     for (const source of this.#allSources()) if (source.sharesLogRows) this.wait(source);
@@ -256,6 +271,7 @@ export class Outbox implements BurstReader {
     let unfinished = false;
     if (!(waiting instanceof Set)) unfinished = this.#takeTurn(waiting);
     else for (const source of waiting) if (this.#takeTurn(source)) unfinished = true;
+    if (this.#holds !== undefined && this.#endHolds(this.#holds)) unfinished = true;
     if (unfinished) this.#schedulePump();
     this.afterSending?.();
   }
@@ -581,6 +597,7 @@ export class Outbox implements BurstReader {
     this.ackDelay = undefined;
     this.#batches = undefined;
     this.#resends = undefined;
+    this.#holds = undefined;
     this.#waiting = undefined;
     this.window.detach();
     for (const entry of this.window.entries()) {

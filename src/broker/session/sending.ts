@@ -32,6 +32,8 @@ export interface SendingChannel {
   readonly name: string;
   readonly upgradesQos?: boolean;
   readonly deliversExpired?: boolean;
+  /** Set if older messages of the channel's topics may wait elsewhere. */
+  readonly older?: { holdsBack(session: Session): boolean } | undefined;
 }
 
 export interface MessageSource extends Tracker {
@@ -188,6 +190,13 @@ export function qosOf(
 
 export function hasRoom(source: MessageSource, session: Session, qos: QoS, bytes: number): boolean {
   const { outbox } = session;
+  // A group waits as a whole, and not for the member's own subscriptions.
+  if (
+    source.channel?.older !== undefined && source.kind !== "group" &&
+    source.channel.older.holdsBack(session)
+  ) {
+    return false;
+  }
   if (source.kind === "unstored") {
     // No queue absorbs a burst of these, so the connection's buffer may grow to the size of one.
     return session.link!.buffered < source.context.limits.sessionQueueBytes && outbox.resent();

@@ -274,6 +274,8 @@ export class Backlog implements Borrower, LogQueue {
       for (let old = this.#first; old !== undefined && this.#isOld(old.offset); old = this.#first) {
         this.#drop("expired");
       }
+      // A channel may have waited for one of them.
+      this.owner.pumpSoon();
       this.#armExpiry();
     });
   }

@@ -31,6 +31,12 @@ const ORDERED = ":ordered";
 export interface Feed {
   /** True if this message source has a message that waits until a subscriber has room for it. */
   readonly waiting: boolean;
+  /** True if the feed's last turn was left out for older messages of its topics. */
+  readonly isHeldBack?: boolean;
+  /** True if it was held back, and may go on now. */
+  readonly isReleased?: boolean;
+  /** Returns the lowest offset that the feed is yet to send, if it reads this channel. */
+  unsentIn?(channel: object): Offset | undefined;
   /** Returns false if the feed has nothing to deliver. */
   prepare(): boolean;
   /** Returns false if there is no message, or if it must keep waiting. */
@@ -54,6 +60,10 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   kept = false;
   readonly members: Members;
   membersChanged: (() => void) | undefined;
+  /** Returns true while a message of a `latest` channel must wait for older records of its topic. */
+  awaitsRecords: ((topic: string) => boolean) | undefined;
+  /** The topic of the queued message that has had to wait for those in the last turn. */
+  #heldTopic: string | undefined;
   #feeds: Feed[];
   #channels = 0;
   #pumpAsked = false;
@@ -78,7 +88,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   constructor(
     readonly name: string,
     readonly filter: string,
-    broadcastLog: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     readonly context: Context,
     expiresAfterMs: number | undefined,
     ackTimeoutMs?: number,
@@ -102,6 +112,23 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   removeFeed(feed: Feed): void {
     this.#feeds = this.#feeds.filter((each) => each !== feed);
     this.#channels--;
+  }
+
+  unsentIn(channel: object): Offset | undefined {
+    for (const feed of this.#feeds) {
+      const offset = feed.unsentIn?.(channel);
+      if (offset !== undefined) return offset;
+    }
+  }
+
+  /** Returns a function that tells whether all that is now in the two queues has left them. */
+  watchQueued(): () => boolean {
+    const end = this.broadcastLog.end;
+    const live = new WeakSet(this.#live.upcoming());
+    return () => {
+      const { first } = this.#live;
+      return !this.backlog.hasBelow(end) && (first === undefined || !live.has(first.message));
+    };
   }
 
   /**
@@ -229,11 +256,23 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
    */
   #place(outgoing: Outgoing, lastChance = false): boolean {
     if (screen(this, outgoing) !== "send") return true;
+    if (this.#holds(outgoing)) return false;
     const member = this.#choose(outgoing, lastChance);
     if (member !== undefined) this.#sendUnstored(member, outgoing);
     else if (this.members.all.some((each) => this.#suits(each, outgoing))) return false;
     else this.dropped(outgoing.message, "too_large");
     return true;
+  }
+
+  #holds({ channelOffset, message: { topic } }: Outgoing): boolean {
+    if (channelOffset === undefined || !this.#awaitsRecords(topic)) return false;
+    this.#heldTopic = topic;
+    return true;
+  }
+
+  /** A reader that is held back may itself wait for the queues, which then must not wait for it. */
+  #awaitsRecords(topic: string): boolean {
+    return this.awaitsRecords?.(topic) === true && !this.#feeds.some((feed) => feed.isHeldBack);
   }
 
   /** Counts a message that no member gets. It is a loss only if one would have got it at QoS 1 or 2. */
@@ -277,14 +316,21 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     try {
       const logFirst = this.backlog.hasBelow(this.logFirstBelow) && this.connected;
       const due = logFirst ? [this.#logFeed] : this.#feeds.filter((feed) => feed.prepare());
+      this.#heldTopic = undefined;
       this.#takeTurns(due);
-      if (due.length > 0 || (logFirst && !this.backlog.hasBelow(this.logFirstBelow))) {
+      const isReleased = logFirst ? !this.backlog.hasBelow(this.logFirstBelow) : this.#isReleased;
+      if (due.length > 0 || isReleased) {
         this.pumpSoon();
       } else if (this.#feeds.some(({ waiting }) => waiting)) this.#wait();
       if (this.backlog.length + this.#live.length === 0) this.#overflowing = false;
     } finally {
       this.#pumping = false;
     }
+  }
+
+  get #isReleased(): boolean {
+    return this.#feeds.some((feed) => feed.isReleased) ||
+      this.#heldTopic !== undefined && !this.#awaitsRecords(this.#heldTopic);
   }
 
   /**
@@ -304,6 +350,10 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.#feeds = [...this.#feeds.filter((feed) => feed !== first), first];
   }
 
+  roomMade(): void {
+    this.pumpSoon();
+  }
+
   pumpSoon(): void {
     if (this.#pumpAsked) return;
     this.#pumpAsked = true;
@@ -319,6 +369,11 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     if (due === undefined) return false;
     const { message } = due.outgoing;
     this.#dueStamp = message.timestamp;
+    if (this.#holds(due.outgoing)) {
+      // All before it have been sent, and the channel that it waits for must get its turns.
+      this.logFirstBelow = 0;
+      return false;
+    }
     const member = this.#choose(due.outgoing, false);
     if (member !== undefined) this.#sendStored(member, due);
     else if (this.#isForbidden(message)) this.backlog.forbid();

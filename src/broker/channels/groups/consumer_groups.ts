@@ -100,6 +100,10 @@ export class ConsumerGroups {
     channel.provider.flushes?.wrote(reader);
     this.#readers.set(name, [...this.#of(name), reader]);
     group.membersChanged = () => this.#membersChanged(name);
+    group.awaitsRecords = (topic) => {
+      const holder = this.routes.holder(topic);
+      return holder?.kind === "latest" && holder.older?.holdsBackGroup(group) === true;
+    };
   }
 
   /** Returns undefined if no limit is configured. */

@@ -130,6 +130,8 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
    * number is above 0.
    */
   #seeks = 0;
+  /** True if the last turn was left out for older messages of the channel's topics. */
+  #isHeldBack = false;
 
   constructor(
     readonly group: ShareGroup,
@@ -365,7 +367,21 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     return this.#lanes.length > 0;
   }
 
+  get isHeldBack(): boolean {
+    return this.#isHeldBack;
+  }
+
+  get isReleased(): boolean {
+    return this.#isHeldBack && !this.channel.older!.holdsBackGroup(this.group);
+  }
+
+  unsentIn(channel: object): Offset | undefined {
+    if (channel !== this.channel) return undefined;
+    return Math.min(this.#next, ...this.#lanes.firsts().map(({ record }) => record.offset));
+  }
+
   prepare(): boolean {
+    this.#isHeldBack = false;
     if (this.#seeks > 0) return false;
     this.#lanes.unblock();
     if (!this.group.connected) {
@@ -377,7 +393,8 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       this.#wasAway = false;
       this.context.readerLosses.absenceEnded(this.#names);
     }
-    return true;
+    this.#isHeldBack = this.channel.older?.holdsBackGroup(this.group) === true;
+    return !this.#isHeldBack;
   }
 
   step(): boolean {

@@ -15,6 +15,7 @@ import {
 import { SubscriptionTree } from "../../../topics/tree.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
+import type { OlderMessages } from "../older/older_messages.ts";
 import { CommitOrder } from "./commit_order.ts";
 import { type DeletionReaders, KeptDeletions } from "./kept_deletions.ts";
 import { LatestView, type ViewRequest } from "./view.ts";
@@ -63,6 +64,9 @@ export class LatestChannel {
   readonly watchers: ((offset: Offset, message: BorrowedMessage) => void)[] = [];
   readonly arrivals: CommitOrder;
   readonly deletions: KeptDeletions;
+  older: OlderMessages | undefined;
+  /** The topics whose value here is outdated by a message in a more specific channel. */
+  readonly replaced = new Set<string>();
   readonly #sentBeforeStart = new WeakMap<Session, Set<Offset>>();
   readonly #views = new Map<Session, LatestView>();
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
@@ -107,6 +111,7 @@ export class LatestChannel {
   }
 
   #changed(offset: Offset, message: BorrowedMessage, order: number): void {
+    this.older?.published(message.topic);
     for (const watcher of this.watchers) watcher(offset, message);
     if (this.#views.size === 0) return;
     const viewers = this.#viewersOf(message.topic);

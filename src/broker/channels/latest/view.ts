@@ -12,6 +12,7 @@ import { Reason } from "../../refusals/reason.ts";
 import type { Session, SubscriptionGrant } from "../../session/session.ts";
 import { shedForRoom } from "../../session/shed.ts";
 import type { WindowEntry } from "../../session/window.ts";
+import type { OlderMessages } from "../older/older_messages.ts";
 import type { CommitOrder } from "./commit_order.ts";
 import {
   LatestScan,
@@ -46,6 +47,8 @@ const WAITING_SHARE = 1 / 4;
 interface ViewedChannel extends SendingChannel {
   readonly store: LatestStore;
   readonly arrivals: CommitOrder;
+  readonly older?: OlderMessages | undefined;
+  readonly replaced: ReadonlySet<string>;
   superseded: number;
   holds(topic: string): boolean;
   isPast(message: Message): boolean;
@@ -113,6 +116,8 @@ export class LatestView implements DeliverySource, MessageSource {
    * connection.
    */
   #resuming: boolean;
+  /** True until the session has had the state that it gets without a SUBSCRIBE. */
+  #isCatchingUp = false;
   /**
    * The client connection that was closed because a value exceeded its Maximum Packet Size. Nothing
    * more is sent on that connection.
@@ -320,8 +325,9 @@ export class LatestView implements DeliverySource, MessageSource {
     const first = this.#waiting.first();
     if (first !== undefined) {
       const { record, order, erasures, atOnce } = first;
-      const isErased = erasures.hasValue(record.message, record.offset);
-      if (!isErased && this.#offerOlder(record, order, false, atOnce) === "blocked") {
+      const isGone = erasures.hasValue(record.message, record.offset) ||
+        this.#isPast(record.message);
+      if (!isGone && this.#offerOlder(record, order, false, atOnce) === "blocked") {
         return "blocked";
       }
       this.#waiting.delete(record.message.topic);
@@ -339,6 +345,7 @@ export class LatestView implements DeliverySource, MessageSource {
     const { filter } = scan;
     if (filter === undefined) {
       this.#scan = undefined;
+      this.#isCatchingUp = false;
       this.sentBeforeStart?.clear();
       return "moved";
     }
@@ -359,7 +366,10 @@ export class LatestView implements DeliverySource, MessageSource {
     const sent = scan.kind === "resume" && (this.#inFlight.carries(topic, offset) ||
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
-    const newerSent = scan.kind === "changes" && this.#unstored?.has(topic) === true;
+    const newerSent = scan.kind === "changes"
+      ? this.#unstored?.has(topic)
+      : scan.kind === "resume" && this.#isCatchingUp &&
+        this.channel.older?.hasHad(this.session, offset, record.message);
     const isOwed = offset >= scan.owedFrom(scan.filter);
     const isPast = isOwed ? this.#isPast(record.message) : this.channel.isPast(record.message);
     if (!newerWaits && !newerSent && !sent && !isPast && this.channel.holds(topic)) {
@@ -418,7 +428,7 @@ export class LatestView implements DeliverySource, MessageSource {
     atOnce = false,
   ): "sent" | "skipped" | "blocked" {
     const grant = this.session.grant(record.message);
-    if (grant === undefined) return "skipped";
+    if (grant === undefined || this.channel.replaced.has(record.message.topic)) return "skipped";
     const outgoing = Outgoing.ofChannel(record, order);
     outgoing.asState = asState;
     outgoing.atOnce = atOnce;
@@ -593,7 +603,7 @@ export class LatestView implements DeliverySource, MessageSource {
   catchUp(deletionsFrom: Offset): void {
     this.#resumeFrom = FIRST_OFFSET;
     this.#missedDeletion = Math.min(this.#missedDeletion, deletionsFrom);
-    this.#resuming = true;
+    this.#resuming = this.#isCatchingUp = true;
     this.session.outbox.wake(this);
   }
 
