@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { openDatabase } from "../support/database.ts";
 import { acl, SECRET } from "../support/guarded.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
-import { subscribed } from "../support/clients.ts";
+import { subscribed, taken } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
 import { BridgeSite, numbered, publish, rule, to } from "./sites.ts";
@@ -13,6 +13,7 @@ Deno.test("a backlog is small, keeps its times, and meets the ACL record by reco
   await using central = await BridgeSite.start({
     users: ["north"],
     acl: acl({ north: grants }),
+    channels: "log: {type: append, deliver_expired: true}",
     more: 'ingest: {routes: [{filter: "log/#", table: readings, received_at: origin}]}\n',
   });
   using link = new BadLink(central);
@@ -49,4 +50,26 @@ Deno.test("a backlog is small, keeps its times, and meets the ACL record by reco
   using db = openDatabase(central.broker.database);
   const rows = db.prepare("SELECT count(*) AS count FROM readings WHERE _received_at <= ?");
   assert.equal(rows.get(openedAt)!.count, 201);
+});
+
+Deno.test("D4.10 a record that has expired on its way is stored at the centre, and no reader gets it", async () => {
+  await using central = await BridgeSite.start();
+  using link = new BadLink(central);
+  link.open = false;
+  const bridges = { up: to(link, [rule("out", "log/#")]) };
+  await using gateway = await BridgeSite.start({ bridges });
+  using reader = await WireClient.connected(central.port, { level: 4 });
+  await subscribed(reader, "log/#");
+  await publish(
+    gateway,
+    { topic: "log/valve", payload: "open", properties: { messageExpiry: 0 } },
+    "log/last=1",
+  );
+  link.open = true;
+  await taken(reader, "log/last");
+  await central.broker.stop();
+  using db = openDatabase(central.broker.database);
+  const topics = db.prepare("SELECT topic FROM records WHERE channel = 'log' ORDER BY offset")
+    .all();
+  assert.deepEqual(topics.map(({ topic }) => topic), ["log/valve", "log/last"]);
 });

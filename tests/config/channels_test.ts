@@ -145,6 +145,7 @@ Deno.test("an append channel has these keys and defaults", () => {
     retentionBytes: undefined,
     maxBytes: undefined,
     upgradeQos: false,
+    deliverExpired: false,
     deadLetterOf: undefined,
   });
   assert.deepEqual(full, {
@@ -159,6 +160,7 @@ Deno.test("an append channel has these keys and defaults", () => {
     retentionBytes: 1024 ** 3,
     maxBytes: 2 * 1024 ** 3,
     upgradeQos: false,
+    deliverExpired: false,
     deadLetterOf: undefined,
   });
 });
@@ -210,6 +212,7 @@ Deno.test("a queue brings its dead-letter channel, on its provider, under its fi
     retentionBytes: 1024 ** 3,
     maxBytes: undefined,
     upgradeQos: false,
+    deliverExpired: true,
     deadLetterOf: "welds",
   });
   assert.deepEqual(more, []);

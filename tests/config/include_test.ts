@@ -141,7 +141,8 @@ Deno.test("a pattern, a missing file and a file that holds no names are refused"
       `${NORTH}:`,
       "  - 1:1 channels.channels.type is missing; write append, latest or queue",
       "  - 2:3 channels.channels.a is not a key here; the keys are type, filter, storage, start, " +
-      "upgrade_qos, retention_period, retention_bytes, max_bytes, deletion_retention_period, " +
+      "upgrade_qos, deliver_expired, " +
+      "retention_period, retention_bytes, max_bytes, deletion_retention_period, " +
       "visibility_timeout, done_on, " +
       "job_expires_after, retry, dlq_retention_period or dlq_retention_bytes",
     ],

@@ -158,8 +158,9 @@ export class Peer {
     id?: string;
     responseTopic?: string;
     correlationData?: Uint8Array;
+    messageExpiry?: number;
   }): void {
-    const { id, responseTopic, correlationData, ...rest } = options;
+    const { id, responseTopic, correlationData, messageExpiry, ...rest } = options;
     this.send(encodePublish({
       ...rest,
       level: this.level,
@@ -168,6 +169,7 @@ export class Peer {
           ...(id !== undefined && { userProperties: [["saguin-id", id] as const] }),
           ...(responseTopic !== undefined && { responseTopic }),
           ...(correlationData !== undefined && { correlationData }),
+          ...(messageExpiry !== undefined && { messageExpiry }),
         },
       }),
     }));

@@ -35,6 +35,9 @@ const LATE = { acknowledges: "late" } as const;
 const BEGUN = [publish("a", "b"), subscribe("a")];
 
 const CASES: Record<string, History> = {
+  "a record that has expired is not replayed": history(
+    [{ ...publish("a"), by: 0, expiry: 20 }, pass(33), subscribe("a")],
+  ),
   "a filter that is added after 28 seconds gets the stored records": history(
     [...BEGUN, pass(28), subscribe("b")],
   ),

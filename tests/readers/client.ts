@@ -107,12 +107,21 @@ export class Client {
     if (last !== undefined) last.killed = true;
   }
 
-  publish(topic: string, qos: number, retain: boolean): void {
+  publish(topic: string, qos: number, retain: boolean, expiry?: number): void {
     const { root, messages } = this.side;
     const [number, packetId, publish] = [messages.length, ++this.#packetId, this.#exchange()];
-    messages.push({ number, topic, qos, by: this.name, publish });
+    const messageExpiry = this.options.level === 5 ? expiry : undefined;
+    const lifeMs = 1_000 * (messageExpiry ?? Infinity);
+    messages.push({ number, topic, qos, by: this.name, lifeMs, publish });
     this.#publishes.set(packetId, publish);
-    this.#peer!.publish({ topic: `${root}/${topic}`, payload: `${number}`, qos, retain, packetId });
+    this.#peer!.publish({
+      topic: `${root}/${topic}`,
+      payload: `${number}`,
+      qos,
+      retain,
+      packetId,
+      messageExpiry,
+    });
   }
 
   subscribe(asked: readonly Filter[], identifier: boolean): void {

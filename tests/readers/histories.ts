@@ -33,6 +33,8 @@ export type Step =
     each: number;
     qos: number;
     retain: boolean;
+    /** The Message Expiry Interval. Only a reader on MQTT 5 can publish with one. */
+    expiry?: number;
     wait: Wait;
   }
   | {
@@ -82,6 +84,7 @@ const publish = step("publish", {
   each: fc.nat(40).map((n) => n === 40 ? 70 : 1 + Math.floor(n / 10)),
   qos: of(1, 2),
   retain: seldom,
+  expiry: of(undefined, undefined, 20),
   wait,
 });
 

@@ -23,6 +23,8 @@ export interface Message {
   readonly topic: string;
   readonly qos: number;
   readonly by: string;
+  /** Its Message Expiry Interval, or Infinity. */
+  readonly lifeMs: number;
   readonly publish: Exchange;
 }
 

@@ -83,7 +83,9 @@ export class Play {
         const pair = await this.#online(step.by === null ? this.#publishers : this.#pair(step.by));
         for (let round = 1; round <= step.each; round++) {
           for (const client of pair) {
-            for (const topic of step.topics) client.publish(topic, step.qos, step.retain);
+            for (const topic of step.topics) {
+              client.publish(topic, step.qos, step.retain, step.expiry);
+            }
           }
           if (round % ROUNDS_IN_FLIGHT === 0) await this.#wait("answer", pair);
         }

@@ -38,8 +38,10 @@ function optionsSince({ versions }: Subscription, { publish }: Message) {
   return versions.filter((_, i) => !versions[i + 1] || !before(versions[i + 1].subscribe, publish));
 }
 
-function wants({ name }: Client, subscription: Subscription, message: Message): boolean {
-  return message.publish.answered !== NEVER &&
+function wants(client: Client, subscription: Subscription, message: Message): boolean {
+  const { name } = client;
+  const mayHaveExpired = client.now().ms + MARGIN_MS > message.publish.sent.ms + message.lifeMs;
+  return message.publish.answered !== NEVER && !mayHaveExpired &&
     optionsSince(subscription, message)
       .every(({ qos, noLocal }) => qos > 0 && !(noLocal && message.by === name));
 }
@@ -95,6 +97,7 @@ export class ReaderRules {
       if (objections.every(Boolean)) {
         throw this.#violation(`unwanted (${objections.at(-1) ?? "no filter"})`, message);
       }
+      if (this.#cameExpired(message, arrivals[0])) throw this.#violation("expired", message);
       const last = newest.get(message.topic);
       if (last && precedes(message, last) && !this.#mayBeLostAtQos0(message)) {
         throw this.#violation("out of order", message);
@@ -104,6 +107,15 @@ export class ReaderRules {
         throw this.#violation("other RETAIN or identifiers than the twin's", message);
       }
     }
+  }
+
+  /** A delivery that has begun is finished. One at QoS 2 begins with a write, and others wait behind it. */
+  #cameExpired({ publish, lifeMs }: Message, { at, dup }: Arrival): boolean {
+    const mayHaveBegun = dup ||
+      this.reader.journal.subscriptions.some(({ versions }) =>
+        versions.some(({ qos }) => qos === 2)
+      );
+    return !mayHaveBegun && at.ms > publish.answered.ms + lifeMs + MARGIN_MS;
   }
 
   #violation(rule: string, { number, topic }: Message): Violation {

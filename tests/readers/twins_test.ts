@@ -10,7 +10,7 @@ import { REASONS } from "./rules.ts";
 /** A file with the history that a failure printed, to play instead of the random ones. */
 const FILE = Deno.env.get("SAGUIN_HISTORY");
 
-for (const [provider, runs] of [["sqlite", 50], ["memory", 30]] as const) {
+for (const [provider, runs] of [["sqlite", 50], ["memory", 50]] as const) {
   Deno.test(`a channel on ${provider} gives a reader all that ordinary topics give it`, async () => {
     if (FILE !== undefined) {
       const { report } = await playInProcess(JSON.parse(Deno.readTextFileSync(FILE)), provider);

@@ -1,5 +1,9 @@
 /** Properties, requests and bounds between MQTT 5 and AMQP. */
 import assert from "node:assert/strict";
+import { forAnotherBroker } from "../../../src/broker/peers/origin_times.ts";
+import { labelled } from "../../../src/broker/peers/relays.ts";
+import { newMessage } from "../../../src/storage/record.ts";
+import { published } from "../../support/clients.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpHouse } from "../support/house.ts";
 import { utf8 } from "../../auth/support.ts";
@@ -93,6 +97,39 @@ Deno.test("an expiry of 0 reaches a waiting subscriber of the other protocol", a
     });
     assert.equal(text(await worker.expect("deliver")), "!");
   }
+});
+
+Deno.test("D4.10 a record that a bridge brings after its expiry reaches no waiting consumer", async () => {
+  await using house = await AmqpHouse.open({ channels: "up: {type: append}" });
+  using both = await pair(house);
+  const { worker, device } = both;
+  await worker.call(amqp.consume(1, "q", { noAck: true }), "consume-ok");
+  const [topic, payload] = ["up/valve", utf8("open")];
+  const message = newMessage({
+    topic,
+    payload,
+    qos: 1,
+    messageId: "m",
+    timestamp: house.house.time.wall(),
+    properties: { messageExpiry: 1 },
+  });
+  const expired = forAnotherBroker({
+    message,
+    qos: 1,
+    retain: false,
+    identifiers: [],
+    labels: [],
+    expiry: undefined,
+  }, true);
+  const sent = labelled(expired, {
+    ...house.house.broker.peers.relays.labels(message, true),
+    trail: "gateway0",
+  });
+  const userProperties = [...sent.message.headers, ...sent.labels];
+  await published(device, topic, "open", { properties: { messageExpiry: 0, userProperties } });
+  await published(device, topic, "close");
+  assert.equal(text(await worker.expect("deliver")), "close");
+  assert.equal(house.house.counters.deliveriesExpired, 1);
 });
 
 Deno.test("Correlation Data that is no short text goes there and back", async () => {

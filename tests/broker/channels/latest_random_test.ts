@@ -142,7 +142,7 @@ for (const disconnects of [false, true]) {
       (session.link as RecordingLink).buffered = 0;
       session.outbox.drained();
       await client.acknowledgeAll();
-      await compare(client, disconnects ? Infinity : first);
+      await compare(client, first);
       assert.equal(rig.channel.view(session)?.lowestOwed, Infinity);
       assert.equal(rig.channel.view(session)?.waiting, 0);
       delivered += client.delivered;

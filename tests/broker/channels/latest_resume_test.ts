@@ -113,7 +113,7 @@ Deno.test("D13.17 a superseded value is not sent again; a current one is, under 
   assert.deepEqual(link.deliveries.slice(0, 2).map(({ packetId }) => packetId), [1, 4]);
   assert.deepEqual(
     shown(link.deliveries.filter(({ dup }) => !dup)),
-    ["R s/b=2", "R s/e=2"],
+    ["R s/b=2", "R s/c=", "R s/e=2"],
   );
   // The client may hold identifier 5: it is ended, not used for another message.
   assert.deepEqual(link.released, [5]);
@@ -165,7 +165,7 @@ Deno.test("D13.18 a reconnect sends the values that a QoS 0 filter missed, and r
   assert.deepEqual(taken(session), ["R s/a=1"]);
 });
 
-Deno.test("D13.19 a deletion made while away is not reported, one that waited is", async () => {
+Deno.test("D13.19 a deletion made while away is reported, and so is one that waited", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c", { receiveMaximum: 1 });
   rig.publish("s/gone", "1");
@@ -182,7 +182,7 @@ Deno.test("D13.19 a deletion made while away is not reported, one that waited is
   rig.publish("s/b", "");
   await rig.reconnect(session);
   await acknowledgeAll(session);
-  assert.deepEqual(taken(session), ["s/c=1", "R s/a="]);
+  assert.deepEqual(taken(session), ["s/c=1", "R s/a=", "R s/b="]);
   await rig.reconnect(session);
   assert.deepEqual(taken(session), []);
 });

@@ -82,8 +82,8 @@ Deno.test("a waiting value gives way to a deletion of nothing, and that to a new
   assert.deepEqual(taken(session), ["s/x=fills the window", "s/a=", "s/b=2"]);
 });
 
-Deno.test("D4.10 a value carries its labels; an expiry that ran out is not sent", async () => {
-  const rig = await LatestRig.make();
+Deno.test("D4.10 an archive's value carries its labels; an expiry that ran out is not sent", async () => {
+  const rig = await LatestRig.make({ deliverExpired: true });
   const session = rig.client("c");
   rig.publish("s/a", "1", { properties: { messageExpiry: 10 }, messageId: "m1" });
   await rig.time.pass(4_000);

@@ -43,7 +43,7 @@ rules(
       }
     },
 
-    "I2 D4.10 the expiry's moment stays when its countdown is over, and the record is delivered":
+    "I2 D4.10 the expiry's moment stays while its countdown runs, and the record is not delivered after it":
       async (
         house,
       ) => {
@@ -53,7 +53,7 @@ rules(
           await published(writer, topic, "p", { properties: { messageExpiry: 10 } });
         }
         await house.time.leap(4_000);
-        for (const [left, wait] of [[6, 20_000], [undefined, 0]] as const) {
+        for (const [left, wait] of [[6, 5_000], [1, 1_000]] as const) {
           for (const topic of ["log/d4.2", "values/d4.2"]) {
             using reader = await readerOn(house, "d4.2r", topic);
             const got = await taken(reader, topic, "p");
@@ -62,6 +62,8 @@ rules(
           }
           await house.time.leap(wait);
         }
+        using late = await readerOn(house, "d4.2r", "+/d4.2");
+        await nothingMore(late);
       },
 
     "no expiry and no Subscription Identifier that nobody set": async (house) => {

@@ -20,6 +20,7 @@ const FILTERS = [
   "$share/g:ordered/plain/",
   "$share/g/log/",
   "$share/g/values/",
+  "log/",
 ];
 
 /** Every kind of subscriber for whom a message can expire, each on its own topic. */

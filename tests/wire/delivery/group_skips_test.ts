@@ -72,7 +72,7 @@ test("the group goes on when its last durable member unsubscribes", async (house
   assert.equal(unfit(house), 1);
 });
 
-test("a group skips an expired record, which others still read", async (house) => {
+test("a group skips an expired record, which stays in the channel", async (house) => {
   await left(await member(house, "a", GROUP, { expiry: 600 }));
   await writtenToExpire(house, "stale", 10);
   await writtenToExpire(house, "fresh", 60);
@@ -80,8 +80,7 @@ test("a group skips an expired record, which others still read", async (house) =
   using back = (await durable(house, "a")).client;
   assert.equal((await taken(back, "log/x", "fresh")).properties.messageExpiry, 50);
   assert.equal(expired(house), 1);
-  using reader = await member(house, "reader", "log/x");
-  await gets(reader, "stale", "fresh");
+  assert.equal(house.broker.routes.channel("log")!.store.floor(), 1);
 });
 
 test("a group that waits at a record goes on when it expires", async (house) => {

@@ -29,13 +29,13 @@ const RULES: Record<string, (house: House, sender: Sender) => Promise<void>> = {
     await receives(reader, "b", "c");
   },
 
-  async "a message that expires while it waits is dropped, except by a channel"(house, sender) {
+  async "a message that expires while it waits is dropped"(house, sender) {
     const messages = { ...THREE, b: { properties: { messageExpiry: 5 } } };
     using reader = await subscriberOf(house, sender, { messages, connect: { receiveMaximum: 1 } });
     const { packetId } = await reader.expectPublish();
     await house.time.leap(6_000);
     await reader.puback(packetId);
-    await receives(reader, ...readsChannelAlone(sender) ? ["b", "c"] : ["c"]);
+    await receives(reader, "c");
   },
 
   async "a packet that is too large is dropped, or ends a channel's reader"(house, sender) {
