@@ -17,6 +17,7 @@ import type { ClockStep } from "../platform/time/stepping_clock.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { ALERTS, matches } from "../topics/filter.ts";
+import { withBridgedRows } from "./bridged_rules.ts";
 import { deviceBytes, type DeviceNote, stateOf, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
 import { AlertHistory } from "./history.ts";
@@ -54,6 +55,7 @@ export interface AlertsCore {
   readonly routes: Routes<Channel>;
   readonly providers: ReadonlyMap<string, Provider>;
   readonly deletions: Pick<DelayedDeletions, "outcomeOf">;
+  readonly peers: { readonly gateways: { readonly size: number } };
 }
 
 /** What is known of one thing that can go wrong in the broker. */
@@ -183,10 +185,11 @@ export class Alerts {
    * Puts the rules in force. Resolves when they have read the stored rows, or after a while.
    * @param routedSince the monotonic time before which no device's silence counts
    */
-  configure({ alerts, retained }: Configuration, routedSince: number): Promise<void> {
+  configure({ alerts, retained, bridges }: Configuration, routedSince: number): Promise<void> {
     const { journal, tables } = this;
     this.time.routedSince(routedSince);
-    tables.configure(alerts.rules);
+    const hasGateways = this.core.peers.gateways.size > 0;
+    tables.configure(alerts.rules.map((rule) => withBridgedRows(rule, bridges, hasGateways)));
     this.#lossNotes.configure(alerts.broker);
     if (!alerts.broker) {
       this.#own?.close("alerts.broker was switched off");
@@ -340,6 +343,13 @@ export class Alerts {
     const [fromMs, byMs] = [from, by].map(toMilliseconds);
     const corrected = (ms: number) => ms < fromMs ? ms : ms + byMs;
     for (const each of [this.history, ...this.watches]) each.followStep(corrected);
+    for (const { devices } of this.watches) {
+      for (const device of devices.values()) {
+        if (!device.isOriginCorrected) continue;
+        device.origin &&= device.origin + byMs;
+        device.changedAtOrigin &&= device.changedAtOrigin + byMs;
+      }
+    }
   }
 
   /** @param namesClients false if the broker's own alerts must name no topic and no client id */

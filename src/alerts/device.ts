@@ -24,6 +24,8 @@ interface DeviceState extends DeviceName, DeviceClock {
   dated?: number;
   measuredAt?: number;
   origin?: number;
+  /** True if its last message had an `origin` by this broker's clock. */
+  isOriginCorrected?: boolean;
   /** The `_received_at` of the last row, even if that was a repeat. */
   receivedAt?: number;
   /** The last `checksum` that one of its messages had. */

@@ -1,4 +1,4 @@
-import { RECEIVED_HEADER, timeIn } from "../broker/first_receipt.ts";
+import { correctedReceiptMs, RECEIVED_HEADER, timeIn } from "../broker/first_receipt.ts";
 import type { Sending } from "../broker/publishing/copies.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -13,8 +13,10 @@ const CONNECTING_SECONDS = 300;
 export interface Provenance {
   /** True if it came over a bridge or as a redelivery, and so may have come before. */
   readonly relayed: boolean;
-  /** When the first saguin received it, in Unix milliseconds by that broker's clock. */
+  /** When the first saguin received it, in Unix milliseconds. */
   readonly origin?: number;
+  /** True if `origin` is by this broker's clock, and not by that one's. */
+  readonly isCorrected?: boolean;
   /** The checksum of a payload that has several rows, or that a bridge may send on connecting. */
   readonly checksum?: number;
   /** How long ago a newly connected bridge first sent this topic's retained value. */
@@ -41,17 +43,29 @@ export class Senders {
 
   provenanceOf(message: BorrowedMessage, sending: Sending | undefined, rows: number): Provenance {
     const { bridge, headers, clientId, retain, topic, payload } = message;
-    const origin = bridge === "" ? undefined : timeIn(headers, RECEIVED_HEADER);
+    const given = bridge === "" ? undefined : timeIn(headers, RECEIVED_HEADER);
+    const corrected = given === undefined ? undefined : correctedReceiptMs(message);
+    const origin = corrected ?? given;
+    const isCorrected = corrected !== undefined;
     const checksum = rows > 1 || bridge !== "" && origin === undefined
       ? crc32c(payload)
       : undefined;
     if (sending?.arrival?.snapshot) {
-      return { relayed: true, origin, checksum, sinceResendMs: 0, isRetainedResend: true };
+      return {
+        relayed: true,
+        origin,
+        isCorrected,
+        checksum,
+        sinceResendMs: 0,
+        isRetainedResend: true,
+      };
     }
     const session = this.sessionOf(clientId);
     const link = session?.lifetime.bridge ? session.link : undefined;
     const relayed = sending?.dup === true || bridge !== "" || link !== undefined;
-    if (link === undefined || !retain || origin !== undefined) return { relayed, origin, checksum };
+    if (link === undefined || !retain || origin !== undefined) {
+      return { relayed, origin, isCorrected, checksum };
+    }
     return this.#ofRetained(link, topic, crc32c(payload));
   }
 

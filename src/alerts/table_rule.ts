@@ -137,6 +137,7 @@ export class TableRule {
       Object.assign(device, yieldingTo(device, reading), { isRanked: true });
     }
     device.receivedAt = reading.receivedAt;
+    if (from.isCorrected || device.isOriginCorrected) device.isOriginCorrected = from.isCorrected;
     if (rule.condition.kind !== "silence") {
       this.#takeValue(device, reading, from);
       if (device.birthId !== birthId && device.holds) watch.note(device);
@@ -339,7 +340,8 @@ export class TableRule {
     if (isHistory && (meets(rule, device.birth!.value) || device.birth!.isTold)) return;
     if (isHistory && holds) this.#returnLater(device, device.birth!.value);
     else this.#leaveHistory(device);
-    const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
+    const datesRows = rule.receivedAt ? rule.receivedAt === "origin" : device.isOriginCorrected;
+    const isValid = datesRows && (origin ?? 0) >= FIRST_VALID_TIME;
     watch.report(device, reading.value, holds, isValid ? origin : undefined, reading.at);
     if (wasUnset !== (device.reset !== undefined)) watch.note(device);
   }

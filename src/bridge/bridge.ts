@@ -26,6 +26,7 @@ import type { BridgeLane } from "./outbound/lane.ts";
 import { LossCheck } from "./outbound/loss_check.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
 import type { AddedAt } from "./outbound/sources.ts";
+import { PeerClock } from "./peer_clock.ts";
 import { Retry } from "./retry.ts";
 import { SpareSearch } from "./spare_search.ts";
 import type { BridgeCore } from "./core.ts";
@@ -173,6 +174,15 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.#isSaguin.set(peer, terms.isSaguin);
     this.#said.clear();
     this.#carriedBefore = deps.sent + deps.received;
+    const { clockRuns } = this.broker.peers;
+    deps.peerClock = terms.clock &&
+      new PeerClock(
+        settings.name,
+        clockRuns,
+        context.clock,
+        terms.clock.reading,
+        terms.clock.tookMs,
+      );
     // A session at another address may be the same one, as at a standby, or an older one of
     // another broker. Only a saguin gives its messages ids that tell them apart.
     const moved = this.healer.memory.moveTo(peer);
@@ -211,7 +221,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     if (packet.topic === COMPARISON_TOPIC && packet.qos === 0) this.healer.heard(packet.payload);
     else if (packet.topic === PROGRESS_TOPIC && packet.qos === 0) {
       this.#losses.heard(packet.payload);
-    } else this.inbox.take(packet);
+    } else this.inbox.take(this.deps.peerClock?.received(packet) ?? packet);
   }
 
   answered(answer: PeerAcknowledgement): void {

@@ -4,6 +4,7 @@ import type { LogFields } from "../platform/log/log.ts";
 import type { Message } from "../storage/record.ts";
 import { PeerAddresses } from "./addresses.ts";
 import { BridgeLosses } from "./losses/losses.ts";
+import type { PeerClock } from "./peer_clock.ts";
 import type { MessageTrace } from "./trace.ts";
 
 type UnsentCause =
@@ -38,6 +39,8 @@ export class BridgeContext {
   chained = false;
   /** True if the peer is a saguin. It then chains Sparkplug messages, even if `chained` is false. */
   toSaguin = false;
+  /** That of the last connection, if its peer has given its time. */
+  peerClock: PeerClock | undefined;
   /** The limit on unacknowledged messages of one topic. It does not apply if `chained` is true. */
   perTopic = 1;
   /** The limit on all unacknowledged messages, once an MQTT peer has been reached. */

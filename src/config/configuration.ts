@@ -191,8 +191,8 @@ export interface IngestRoute {
   readonly validIf?: readonly { readonly path: DocumentPath; readonly value: string }[];
   /** If set, the empty message that deletes a retained one becomes a row. */
   readonly storesCleared?: boolean;
-  /** If set, a message that arrives over a bridge keeps its original time of receipt. */
-  readonly receivedAt?: "origin";
+  /** If absent, a bridged message keeps its first time of receipt where that can be corrected. */
+  readonly receivedAt?: "here" | "origin";
   /** `qos0_commit_interval`. If absent, no row waits. */
   readonly waitMs?: number;
 }

@@ -1,5 +1,5 @@
 import type { Copies } from "../broker/publishing/copies.ts";
-import { toMilliseconds } from "../platform/time/clock.ts";
+import { systemClock, toMilliseconds } from "../platform/time/clock.ts";
 import { appended } from "../platform/collections/appended.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
@@ -27,15 +27,13 @@ import type { WillWrites } from "./facts/wills.ts";
 import { isWill } from "../broker/will_flag.ts";
 import type { TableCounts } from "./table_counts.ts";
 import type { WaitingRows } from "../broker/publishing/waiting_rows.ts";
-import { atFirstReceipt } from "../broker/first_receipt.ts";
+import { atRowTime } from "../broker/first_receipt.ts";
 
 export interface TableRoute {
   readonly table: number;
   readonly decoder: PayloadDecoder | undefined;
-  /**
-   * True if the row of a bridged message gets the time at which the original broker received it.
-   */
-  readonly originTime: boolean;
+  /** The route's `received_at`, if it is written. */
+  readonly receivedAt?: "here" | "origin" | undefined;
   /** The route's `qos0_commit_interval`. */
   readonly waitMs: number | undefined;
   /** Notes that a row of the table is a Will, if the table needs to know. */
@@ -86,12 +84,13 @@ export class IngestedCopies implements Copies {
 
   /** Does nothing if an earlier route has already added rows for the table. */
   enter(route: TableRoute, isLateWill?: boolean): void {
-    const { table, decoder, originTime, waitMs } = route;
+    const { table, decoder, receivedAt, waitMs } = route;
     if (this.rows.some((row) => row.kind === "ingest" && row.table === table)) return;
     // A row that is committed at once begins a wait too, which is that of the table's rollups.
     if (waitMs !== undefined) this.waiting.add(table, waitMs);
     this.#routes = appended(this.#routes, route);
-    const message = originTime ? atFirstReceipt(this.message) : this.message;
+    const message = atRowTime(this.message, receivedAt);
+    if (message !== this.message) systemClock.backdated(message.timestamp);
     const first = this.rows.length;
     const decoded = decoder && decode(decoder, this.message, isLateWill);
     if (decoded === undefined || decoded.isUnchanged) this.#add(table, message, false, true);
@@ -241,7 +240,7 @@ function afterWait(
 function decode(decoder: PayloadDecoder, message: BorrowedMessage, isLateWill?: boolean): Decoded {
   const { payload, topic, messageId } = message;
   try {
-    const receivedMs = Math.floor(toMilliseconds(atFirstReceipt(message).timestamp));
+    const receivedMs = Math.floor(toMilliseconds(atRowTime(message, "origin").timestamp));
     const decoded = decoder.decode(payload, topic, receivedMs, isLateWill);
     // Every row repeats the message id, which the publisher may have chosen.
     if (decoded.docs.length * messageId.length > MOST_ROW_TEXT) throw new TooManyRows();

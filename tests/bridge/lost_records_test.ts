@@ -146,8 +146,8 @@ Deno.test("with resend_lost, a restored database gets exactly what it lacks, and
   assert.equal((await sites.centre.answer("ingest/t")).returned, 30);
 });
 
-Deno.test("without resend_lost, a problem names the seek, which sends only the lost records", async () => {
-  await using sites = await pair([OUT]);
+Deno.test("with resend_lost: false, a problem names the seek, which sends only the lost records", async () => {
+  await using sites = await pair([{ ...OUT, resend_lost: false }]);
   const { gateway } = sites;
   await sites.send(1, 10);
   sites.backUp();

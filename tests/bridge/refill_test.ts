@@ -152,11 +152,11 @@ async function followRemedy(gateway: BridgeSite): Promise<string> {
   return seek.to;
 }
 
-Deno.test("without the key a loss is a problem until the seek that it names", async () => {
+Deno.test("with resend_lost: false, a loss is a problem until the seek that it names", async () => {
   await using centre = await BridgeSite.start(ONLY_ROWS);
   await using gateway = await BridgeSite.start({
     actions: true,
-    bridges: { up: to(centre, [rule("out", "log/#")]) },
+    bridges: { up: to(centre, [rule("out", "log/#", { resend_lost: false })]) },
   });
   const [ledger, file] = [new Ledger(), centre.broker.database];
   await ledger.send(gateway, 10);

@@ -101,7 +101,7 @@ Deno.test("N27 a decoder stops at 16 MiB, and the payload is kept as it came", a
 Deno.test("N27 small messages with many rows make the provider stop its publishers", () => {
   const decoder = { decode: () => ({ docs: Array(10_000).fill("{}") }) };
   const copies = new IngestedCopies(undefined, undefined, message("a", "[]"), []);
-  copies.enter({ table: 0, decoder, originTime: false });
+  copies.enter({ table: 0, decoder });
   const waiting = new WaitingEntries();
   while (waiting.accepting) waiting.add(copies.bytes);
   assert.ok(waiting.entries * copies.rows.length <= 50_000);

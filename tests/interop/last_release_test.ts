@@ -6,7 +6,8 @@
 import assert from "node:assert/strict";
 import { dirname, relative } from "node:path";
 import { parse, parseAllDocuments } from "yaml";
-import { Ear, numbered, publish } from "../bridge/sites.ts";
+import { EMPTY_DISK, healed, restore, storedAt } from "../bridge/disks.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "../bridge/sites.ts";
 import { checkConfiguration } from "../manual/configuration.ts";
 import { leadOf, withParents, withPrevious } from "../manual/merging.ts";
 import { example, examples, pages, ROOT, writtenYaml } from "../manual/pages.ts";
@@ -272,6 +273,19 @@ test("the YAML blocks of the last release's manual are valid", async (t) => {
     }
   }
   assert.ok(checked > 80, `only ${checked} blocks were found`);
+});
+
+test("a centre of the last release, which would make jobs of a refill, is not refilled by default", async () => {
+  await using centre = await BridgeSite.start({ command: releasedCommand(LAST_RELEASE) });
+  const bridges = { up: to(centre, [rule("out", "log/#")]) };
+  await using gateway = await BridgeSite.start({ bridges });
+  await publish(gateway, "log/a=1");
+  await healed(gateway);
+  await restore(centre, EMPTY_DISK);
+  await gateway.said(/has lost acknowledged records/);
+  await healed(gateway);
+  assert.deepEqual(await storedAt(centre, "log"), []);
+  assert.match(await gateway.get("/v1/operations/overview/status"), /Set resend_lost on the rule/);
 });
 
 for (const old of ["gateway", "central"]) {

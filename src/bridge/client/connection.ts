@@ -1,5 +1,6 @@
 import type { Context } from "../../broker/context.ts";
 import { greets, isSaguin } from "../../broker/peers/features.ts";
+import { clockIn, type GivenTime } from "../../broker/peers/link_clock.ts";
 import { labelled, type RelayLabels } from "../../broker/peers/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import type { Delivery } from "../../broker/session/link.ts";
@@ -36,6 +37,8 @@ export interface Terms {
   readonly isSaguin: boolean;
   /** True if the peer calls itself a saguin, even if it lacks an extension. */
   readonly greets: boolean;
+  /** The time that a saguin gives in its CONNACK, and how long that took to come. */
+  readonly clock?: { readonly reading: GivenTime; readonly tookMs: number } | undefined;
 }
 
 export interface ConnectionLoss {
@@ -112,6 +115,7 @@ export class PeerConnection {
   /** True from an acknowledgement until `#prompt` sends its ping. */
   #mayPrompt = false;
   #timer: Timer | undefined;
+  #connectSentAt = 0;
   #heardAt = 0;
   #wroteAt = 0;
   /** When the oldest unanswered PINGREQ was sent. Any data from the peer clears it. */
@@ -153,6 +157,7 @@ export class PeerConnection {
         writeFailed: this.#failed,
       });
       this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
+      this.#connectSentAt = this.context.clock.monotonic();
       this.send(connectPacket(bridge, this.level, secrets.password, this.greeting, this.asBridge));
       await this.#read(link);
       const unanswered = " without answering CONNECT; if that lasts, check the scheme, " +
@@ -289,6 +294,7 @@ export class PeerConnection {
     // The CONNECT has offered to read batches, so a peer may send them although it lacks an extension.
     if (greeted) this.#input.batches = new BatchReader(true);
     if (this.#isSaguin) this.#batch = new BatchWriter(this.packets, () => this.flush());
+    const reading = this.#isSaguin ? clockIn(properties.userProperties) : undefined;
     this.events.opened({
       sessionPresent,
       window: Math.min(properties.receiveMaximum ?? Infinity, bridge.receiveMaximum),
@@ -296,6 +302,7 @@ export class PeerConnection {
       retains: bridge.sendRetain && properties.retainAvailable !== 0,
       isSaguin: this.#isSaguin,
       greets: greeted,
+      clock: reading && { reading, tookMs: this.context.clock.monotonic() - this.#connectSentAt },
     });
   }
 

@@ -3,13 +3,18 @@ import type { Refusal } from "../../broker/refusals/reason.ts";
 import { publishedHeaders } from "../../broker/session/delivery.ts";
 import type { CopiedValue } from "../../broker/peers/comparison.ts";
 import { leavesValue } from "../../broker/peers/values.ts";
-import { fromMilliseconds } from "../../platform/time/clock.ts";
+import { adjustForClockStep, systemClock, toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { type Message, ownedMessage } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import { cameOver, type OutboundRule } from "../outbound/rule.ts";
 import type { BridgeCore } from "../core.ts";
-import { firstReceivedMs } from "../../broker/first_receipt.ts";
+import {
+  AGE_HEADER,
+  correctedReceiptMs,
+  earlierBy,
+  firstReceivedMs,
+} from "../../broker/first_receipt.ts";
 import { valueRemovalCheck } from "../outbound/removed_value.ts";
 
 const MOST_VALUES = 1_024;
@@ -69,8 +74,12 @@ export class ValueCopier {
     const { settings, context } = this.deps;
     let message = ownedMessage({ ...value, qos: value.qos || 1 });
     if (renamed || message.messageId === "") {
-      const { headers } = publishedHeaders(message.headers);
-      const timestamp = fromMilliseconds(firstReceivedMs(value));
+      const stamp = adjustForClockStep(value.timestamp);
+      const firstMs = firstReceivedMs(value);
+      const timestamp = earlierBy(stamp, toMilliseconds(stamp) - firstMs);
+      const ageMs = firstMs - (correctedReceiptMs(value) ?? toMilliseconds(stamp));
+      let { headers } = publishedHeaders(message.headers);
+      if (ageMs !== 0) headers = [...headers, [AGE_HEADER, String(ageMs)]];
       const messageId = renamedId(value.messageId, context.ids.messageId());
       message = { ...message, headers, timestamp, messageId };
     }
@@ -109,8 +118,17 @@ export class ValueCopier {
     };
     const payload = Uint8Array.fromBase64(value.payload);
     const { headers } = publishedHeaders(value.headers);
+    const { peerClock } = this.deps;
+    const unsteppedMs = peerClock && value.correctedMs &&
+      value.correctedMs - peerClock.aheadMs - systemClock.steppedMs;
     // The arrival has no id, because this broker may have seen the value and lost it since.
-    const arrival = { ...NO_ARRIVAL, path: name, headers, receivedMs: value.version.ms };
+    const arrival = {
+      ...NO_ARRIVAL,
+      path: name,
+      headers,
+      receivedMs: value.version.ms,
+      unsteppedMs,
+    };
     const qos = value.qos || 1;
     const request = { topic, payload, qos, retain: value.retain, properties, arrival };
     const rules = localUser === undefined ? undefined : access.client(localUser, name)?.rules;

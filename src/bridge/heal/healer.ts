@@ -101,7 +101,7 @@ export class Healer {
    */
   async load(): Promise<void> {
     const { deps, broker, memory, copier, rules } = this;
-    await memory.load(rules.some(({ resumed }) => resumed));
+    await memory.load(rules);
     for (const rule of rules) rule.onTake = (topic) => copier.changed(topic);
     this.#comparisons = deps.settings.rules.map((settings) => {
       const outbound = rules.find((rule) => rule.settings === settings);
@@ -161,7 +161,11 @@ export class Healer {
 
   tick(): void {
     void this.memory.save();
-    const { unsent, unstored } = this.deps;
+    const { unsent, unstored, peerClock } = this.deps;
+    const link = this.#link;
+    if (link?.peer && peerClock?.wantsReading()) {
+      link.peer.ask({ ask: "look", topics: [] }).catch((error) => this.#failed(link, error));
+    }
     // A dropped message may have been the last change of a value.
     const drops = unsent.keep_full + (unsent.damage ?? 0) + unsent.live_queue_full +
       unsent.broadcast_refused +

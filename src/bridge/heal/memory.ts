@@ -6,6 +6,8 @@ import { HEALING } from "../../storage/notes/bridge_kinds.ts";
 import { matches } from "../../topics/filter.ts";
 import type { BridgeContext } from "../context.ts";
 import { PeerNote } from "../notes.ts";
+import type { OutboundRule } from "../outbound/rule.ts";
+import { findNewRules, type NewRule, newTopicTest } from "./new_rules.ts";
 
 const MOST_CHANNELS = 1_024;
 
@@ -29,39 +31,46 @@ interface HealingNote {
   readonly handled: [channel: string, upTo: HandledUpTo][];
   /** The address of the last connection. */
   readonly address?: string;
+  /** The rules that were added without a written `send_existing_values`. */
+  readonly newRules?: NewRule[];
 }
 
 /** Stores what a bridge knows about its peer, so that it synchronizes correctly after a restart. */
 export class HealingMemory {
   /** True if the bridge had been connected before this start. */
   hadMet = false;
+  /** Returns true if a saguin gets the value of this topic although it is older than its rule. */
+  isNewTopic = newTopicTest([]);
   readonly #note: PeerNote<HealingNote>;
   #address: string | undefined;
   #met = false;
   #owesValues = false;
   #starts = new Map<string, number>();
   #handled = new Map<string, HandledUpTo>();
+  #newRules: NewRule[] = [];
   #dirty = false;
   #writing: Promise<void> | undefined;
   #failing = false;
 
-  constructor(private readonly deps: BridgeContext, home: Provider) {
+  constructor(private readonly deps: BridgeContext, private readonly home: Provider) {
     this.#note = new PeerNote<HealingNote>(home, HEALING, deps.settings, "", "healing");
   }
 
   /**
-   * @param ranBefore true if the bridge has run before, as shown by a stored read position. It
-   *   counts if there is no note about the remote broker.
+   * @param rules the opened outbound rules. Without a note about the remote broker, their stored
+   *   read positions show whether the bridge has run before.
    * @throws StorageFailure
    */
-  async load(ranBefore: boolean): Promise<void> {
+  async load(rules: readonly OutboundRule[]): Promise<void> {
     const stored = await this.#note.read();
-    this.hadMet = this.#met = stored?.met ?? ranBefore;
+    this.hadMet = this.#met = stored?.met ?? rules.some(({ resumed }) => resumed);
     this.#address = stored?.address;
     this.#owesValues = stored?.owesValues ?? false;
     this.#starts = new Map(stored?.starts);
     this.#handled = new Map(stored?.handled);
     const { settings, context } = this.deps;
+    this.#newRules = stored?.newRules ?? [];
+    if (settings.sendExistingValues === undefined) await this.#addNewRules(rules);
     const start = settings.sendExistingValues ? 0 : toMilliseconds(context.clock.wall());
     for (const { direction, filter } of settings.rules) {
       const known = this.#starts.get(filter);
@@ -74,6 +83,18 @@ export class HealingMemory {
     // The note may have said that values are owed.
     if (this.#note.garbled && stored === undefined) this.oweAll();
     await this.save();
+  }
+
+  async #addNewRules(rules: readonly OutboundRule[]): Promise<void> {
+    for (const found of await findNewRules(this.home, this.deps.settings, rules)) {
+      const { filter, topic } = found.rule;
+      if (this.#newRules.some(({ rule }) => rule.filter === filter && rule.topic === topic)) {
+        continue;
+      }
+      this.#newRules.push(found);
+      this.#dirty = true;
+    }
+    this.isNewTopic = newTopicTest(this.#newRules);
   }
 
   /** True if the bridge must send its values again, because the peer may have lost them. */
@@ -159,6 +180,7 @@ export class HealingMemory {
         starts: [...this.#starts],
         handled: [...this.#handled],
         address: this.#address,
+        newRules: this.#newRules.length > 0 ? this.#newRules : undefined,
       });
       this.#failing = false;
     } catch (error) {

@@ -65,6 +65,7 @@ export class PeerQueries {
       const answer = inflatedJson(bytes, this.#answerBytes) as ComparisonAnswer;
       if (answer.error !== undefined) throw new Error(`the peer says that ${answer.error}`);
       this.setbacks = answer.setbacks ?? this.setbacks;
+      this.deps.peerClock?.read({ now: answer.now, steppedMs: answer.steppedMs ?? 0 }, tookMs);
       if (tookMs < this.#fastestMs) {
         this.#fastestMs = tookMs;
         const aheadMs = answer.now + tookMs / 2 - toMilliseconds(clock.wall());

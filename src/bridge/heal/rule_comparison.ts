@@ -107,9 +107,18 @@ export class RuleComparison {
     if (outbound === undefined || !outbound.carries(value.topic)) return false;
     // With `keep: none`, a retained change from an outage is not sent later.
     const ordinary = broker.peers.values.kindOf(value.topic) === "retained";
-    if (ordinary && settings.keep === undefined && !memory.owesValues) return false;
+    const isUnkept = ordinary && settings.keep === undefined && !memory.owesValues;
+    if (isUnkept && !this.#isExistingValue(value)) return false;
     return outbound.mayLeave(value) ||
       (settings.direction === "both" && cameOver(deps.settings.name, value));
+  }
+
+  /** Returns true if a new rule has found the value. A deletion from before the rule is no value. */
+  #isExistingValue(value: Message): boolean {
+    const { memory } = this.healing;
+    const { topic, payload } = value;
+    return payload.length > 0 && memory.isNewTopic(topic, this.outbound!.remoteTopic(topic)) &&
+      memory.precedesRule(topic, firstReceivedMs(value));
   }
 
   /** Returns false if there was nothing to copy. */
@@ -174,7 +183,7 @@ export class RuleComparison {
     }
     const source = here.version!;
     // A topic whose value has crossed the bridge is shared, even if the value is older than the rule.
-    const shared = source.bridged || there.version?.bridged;
+    const shared = source.bridged || there.version?.bridged || this.#isExistingValue(mine);
     if (!shared && memory.precedesRule(mine.topic, source.ms)) return false;
     return isCopied(here, there, this.settings.direction === "both");
   }

@@ -444,6 +444,7 @@ export class HeldTopics {
           takeBack,
           heldFor,
           step,
+          isHistory: this.stream.progress.isHistory(topic, offset),
         };
         parcels.push(parcel);
         this.lane.add(parcel);

@@ -47,6 +47,8 @@ export interface Parcel {
   step?(): StreamStep | undefined;
   /** True if the message was last sent with such a label. */
   hasStep?: boolean;
+  /** True if the message refills only the peer's `append` channels and tables. */
+  readonly isHistory?: boolean;
   /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
   outdated?(): boolean;
   /**

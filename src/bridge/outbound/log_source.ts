@@ -191,6 +191,11 @@ export class LogSource implements BridgeSource {
     return (this.#open.peek() ?? this.#read.peek())?.offset ?? this.#cursor.at;
   }
 
+  /** The records beyond `position` that are acknowledged, or left to `held`. */
+  get doneAhead(): OffsetRanges {
+    return rangesOf([...this.#open.values().filter(({ done }) => done)]);
+  }
+
   /** Forwarding resumes from this offset after a restart. */
   get stored(): Offset {
     return this.#position.stored.offset;
@@ -372,6 +377,7 @@ export class LogSource implements BridgeSource {
       },
       refusedForGood: () => this.losses.add("refused", rangesOf([taken])),
       step: () => this.stream.step(topic, offset, offset + 1 - spanStart(), false),
+      isHistory: this.stream.progress.isHistory(topic, offset),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
     };
     this.lane.add(parcel);

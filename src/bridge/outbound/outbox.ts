@@ -1,4 +1,5 @@
 import { forAnotherBroker } from "../../broker/peers/origin_times.ts";
+import { HISTORY_LABEL } from "../../broker/peers/progress_format.ts";
 import type { RelayLabels, Relays } from "../../broker/peers/relays.ts";
 import type { SequenceNumbers } from "../../broker/peers/topic_order.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
@@ -510,14 +511,23 @@ export class BridgeOutbox {
     const labels = bare
       ? undefined
       : this.relays.labels(message, terms.isSaguin, this.#turnOf(flight));
-    if (labels !== undefined) labels.step = parcel.step?.();
+    if (labels !== undefined) {
+      labels.step = parcel.step?.();
+      labels.shiftMs = this.deps.peerClock?.shiftOf(message);
+    }
+    let sent = forAnotherBroker(delivery, terms.isSaguin);
+    if (parcel.isHistory) sent = { ...sent, labels: [...sent.labels, HISTORY_LABEL] };
     const send = (labels: RelayLabels | undefined) =>
-      connection.publish(forAnotherBroker(delivery, terms.isSaguin), labels, packetId, dup);
-    const isWhole = send(labels);
-    parcel.hasStep = isWhole && labels?.step !== undefined;
-    // A record that just fits the peer's limit matters more than its step, or the label of a Will.
-    const fits = isWhole || labels?.step && send({ ...labels, step: undefined }) ||
-      labels?.will && send({ ...labels, step: undefined, will: false });
+      connection.publish(sent, labels, packetId, dup);
+    // A record that just fits the peer's limit matters more than its time, its step and the Will's flag.
+    let fits = send(labels);
+    if (!fits && labels?.shiftMs !== undefined) {
+      labels.shiftMs = undefined;
+      fits = send(labels);
+    }
+    parcel.hasStep = fits && labels?.step !== undefined;
+    if (!fits && labels?.step) fits = send({ ...labels, step: undefined });
+    if (!fits && labels?.will) fits = send({ ...labels, step: undefined, will: false });
     if (!fits) {
       const most = connection.packets.maximumPacketSize;
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);

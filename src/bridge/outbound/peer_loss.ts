@@ -15,6 +15,16 @@ export interface PeerLoss {
   readonly needsSeek?: boolean | undefined;
   /** True if the peer has lost nothing, and the records are only in doubt for lack of a position. */
   readonly isOnlyDoubt?: boolean | undefined;
+  /** Read it with `inFullOf`. */
+  inFull?: OffsetRanges | undefined;
+}
+
+/**
+ * Returns the offsets that are more than history to the peer, because it has never acknowledged them or
+ * an operator has asked for them. Without a position, that may hold of any record.
+ */
+export function inFullOf({ inFull, end }: PeerLoss): OffsetRanges {
+  return inFull ?? [[0, end]];
 }
 
 /** Returns the lowest offset that a refill must read. */

@@ -39,7 +39,7 @@ import {
 } from "../../broker/peers/progress_format.ts";
 import { FIRST_OFFSET, type Offset } from "../../storage/record.ts";
 import { firstProgress, type StreamStart } from "./first_progress.ts";
-import { firstOf, lower, type PeerLoss } from "./peer_loss.ts";
+import { firstOf, inFullOf, lower, type PeerLoss } from "./peer_loss.ts";
 import { isAt, isSalvaged, newStream, type PeerStream, remembered } from "./peer_stream.ts";
 import { placementBy } from "./placement.ts";
 import type { StreamNote } from "./stream_note.ts";
@@ -58,6 +58,8 @@ export interface ReaderView {
   readonly stored: Offset;
   /** The offset after the last record that was queued for sending. */
   readonly queuedTo: Offset;
+  /** The records beyond `position` that need no more sending. */
+  readonly done?: OffsetRanges;
   readonly floor: Offset;
   readonly end: Offset;
   /** The first unsent record of each refused topic. */
@@ -67,7 +69,8 @@ export interface ReaderView {
 export interface StreamTerms {
   /** The `name` of the claims. */
   readonly name: string;
-  readonly resendsLost: boolean;
+  /** With `history`, the rule refills only a peer that can keep the records from its consumers. */
+  readonly resendsLost: boolean | "history";
   newId(): string;
   /** The key of a topic in `PeerLoss.held`. */
   heldKey(topic: string): string;
@@ -122,6 +125,8 @@ export class SentProgress {
   #soughtBelow: Offset | undefined;
   /** Set while the peer takes labels. `anchors` are by provider. */
   #link: { index: number; base: number; anchors: (VersionAnchor | undefined)[] } | undefined;
+  /** True if the peer's last verdict has said that it knows the label of a refill. */
+  #takesHistory = false;
   /** Only invariants read this and `#seekStage`. */
   #awaitsVerdict = false;
   #seekStage: SeekStage = "none";
@@ -227,6 +232,7 @@ export class SentProgress {
   judged(index: number, address: string, verdict: StreamVerdict): Judgement {
     invariant(this.#awaitsVerdict, "a verdict answers a claim of its own connection");
     this.#awaitsVerdict = false;
+    this.#takesHistory = verdict.takesHistory === true;
     const peer = shortHash(address + verdict.sender);
     const { state } = this;
     const isBack = state.name === "returning";
@@ -349,11 +355,13 @@ export class SentProgress {
       for (const [key, [from]] of Object.entries(note.owed)) lower(owed, key, from);
     }
     if (ranges.length + Object.keys(owed).length === 0) return undefined;
+    let inFull = this.loss && inFullOf(this.loss);
     if (this.state.name === "resending") {
       // What has been sent since the last move back is no longer new to the peer.
       for (const key in held) held[key] = Math.max(held[key], position);
+      inFull = subtract(inFull!, [[0, position]]);
     }
-    return { ranges, owed, until: top, held, end: this.loss?.end ?? 0 };
+    return { ranges, owed, until: top, held, end: this.loss?.end ?? 0, inFull };
   }
 
   /** Begins a new stream, because the records now go to a broker that does not know this one. */
@@ -372,7 +380,7 @@ export class SentProgress {
   }
 
   unlinked(): void {
-    this.#awaitsVerdict = false;
+    this.#awaitsVerdict = this.#takesHistory = false;
     this.#link = undefined;
     if (this.state.name === "returning") this.state = CURRENT;
   }
@@ -432,6 +440,13 @@ export class SentProgress {
     const { loss } = this;
     if (loss === undefined || offset >= loss.end) return late ? StepKind.Late : StepKind.Next;
     return this.#wasHeld(loss, topic, offset) ? StepKind.Late : StepKind.Again;
+  }
+
+  /** Returns true if the record must reach only the peer's `append` channels and tables. */
+  isHistory(topic: string, offset: Offset): boolean {
+    const { loss } = this;
+    return loss !== undefined && this.terms.resendsLost === "history" && offset < loss.end &&
+      !inRanges(inFullOf(loss), offset) && !this.#wasHeld(loss, topic, offset);
   }
 
   #owedFrom({ owed }: PeerLoss, topic: string): Offset {
@@ -501,9 +516,9 @@ export class SentProgress {
     const offset = this.refillFrom;
     // An operator may have moved the rule back before it has heard of the loss.
     if (offset >= this.reader.position) return { offset, by: "operator" };
-    return this.terms.resendsLost && !this.state.loss.needsSeek
-      ? { offset, by: "rule" }
-      : undefined;
+    const { resendsLost } = this.terms;
+    const resends = resendsLost === "history" ? this.#takesHistory : resendsLost;
+    return resends && !this.state.loss.needsSeek ? { offset, by: "rule" } : undefined;
   }
 
   /** The offset at which a refill must begin. */
@@ -512,10 +527,12 @@ export class SentProgress {
     return Math.max(this.reader.floor, firstOf(this.loss!, this.#lowestUnsent));
   }
 
-  seeking(): void {
+  /** @param isAsked true if an operator asks for the seek now */
+  seeking(isAsked = false): void {
     this.#beginSeek("begun");
     if (this.isRefilled) this.state = CURRENT;
     this.#keepUnsent();
+    if (isAsked && this.loss) this.loss.inFull = [[0, this.loss.end]];
   }
 
   /** The reader is about to move to `offset`. */
@@ -552,13 +569,14 @@ export class SentProgress {
   /** A seek forgets the held topics and the records in flight, so they join the loss, if there is one. */
   #keepUnsent(): void {
     const stream = this.#current();
-    const { loss, reader: { held, position, queuedTo } } = this;
+    const { loss, reader: { held, position, queuedTo, done = [] } } = this;
     if (loss === undefined) return;
     for (const { topic, offset } of held) lower(loss.held, this.terms.heldKey(topic), offset);
     stream.top = Math.max(stream.top, queuedTo);
     const open = [[Math.max(position, loss.end), stream.top]] as const;
     stream.sent = unite(stream.sent, open);
     loss.ranges = unite(loss.ranges, open);
+    loss.inFull = unite(inFullOf(loss), subtract(open, done));
     loss.end = stream.top;
   }
 

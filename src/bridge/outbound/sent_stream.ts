@@ -62,7 +62,7 @@ export class SentStream {
       name: shortHash(
         JSON.stringify([rule.reader, log.channel.store.channel, ...rule.filtersAhead]),
       ),
-      resendsLost: rule.settings.resendLost === true,
+      resendsLost: rule.settings.resendLost ?? "history" as const,
       newId: () => shortHash(crypto.randomUUID()),
       heldKey: (topic: string) => shortHash(orderKeyOf(topic)),
       owedKey: (topic: string) => shortHash(rule.remoteTopic(topic) ?? ""),
@@ -90,6 +90,9 @@ export class SentStream {
       },
       get queuedTo() {
         return reader.queuedTo;
+      },
+      get done() {
+        return reader.doneAhead;
       },
       get floor() {
         return channel.store.floor();
@@ -207,10 +210,13 @@ export class SentStream {
     this.progress.finished(offset, parcel?.accepted === true && parcel.hasStep === true);
   }
 
-  /** @throws StorageFailure */
-  seek(offset: Offset, by: Mover): Promise<void> {
+  /**
+   * @param isAsked false if the stream moves by itself
+   * @throws StorageFailure
+   */
+  seek(offset: Offset, by: Mover, isAsked = true): Promise<void> {
     return this.#runSeek(async () => {
-      this.progress.seeking();
+      this.progress.seeking(isAsked);
       // The seek forgets what is held or in flight, and only a stored loss still names that.
       await (this.progress.loss === undefined ? this.save() : this.#write());
       await this.reader.seek(offset, () => this.progress.moving(offset, by));
@@ -225,7 +231,7 @@ export class SentStream {
   async #resend(): Promise<void> {
     const due = this.progress.dueSeek;
     if (due === undefined || this.rule.deps.stopped || !this.#moves.idle) return;
-    await this.rule.guarded(this.#names.channel, () => this.seek(due.offset, due.by));
+    await this.rule.guarded(this.#names.channel, () => this.seek(due.offset, due.by, false));
   }
 
   tick(): void {

@@ -2,11 +2,12 @@
  * Answers the queries of a bridge on another saguin broker. The bridge uses them to find the topics
  * whose stored values differ between the two brokers.
  */
-import { toMilliseconds } from "../../platform/time/clock.ts";
+import { systemClock, toMilliseconds } from "../../platform/time/clock.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
 import { filterFault, topicFault } from "../../topics/filter.ts";
 import { templateFault, TopicMapping } from "../../topics/template.ts";
+import { correctedReceiptMs } from "../first_receipt.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { ID_HEADER, publishedHeaders, remainingExpiry } from "../session/delivery.ts";
 import type { Session } from "../session/session.ts";
@@ -25,6 +26,7 @@ import {
   type TopicVersion,
   type TwoWayTerms,
 } from "./comparison.ts";
+import type { ClockRuns } from "./clock_runs.ts";
 import type { TwoWayLinks } from "./two_way.ts";
 import type { KnownReports } from "./reports.ts";
 import type { TopicValues } from "./values.ts";
@@ -47,6 +49,7 @@ const SMALLEST_PART_BYTES = 64;
 
 type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes"> & {
   readonly reports: KnownReports;
+  readonly clockRuns: ClockRuns;
   readonly streams: ReceivedStreams;
   readonly gateways: Gateways;
 };
@@ -74,7 +77,8 @@ export async function compare(
       if (error instanceof StorageFailure) return { error: "its storage cannot be read" };
       throw error;
     });
-  const bytes = deflatedJson({ ...body, now: toMilliseconds(deps.context.clock.wall()) });
+  const now = toMilliseconds(deps.context.clock.wall());
+  const bytes = deflatedJson({ ...body, now, steppedMs: systemClock.steppedMs || undefined });
   for (let at = 0; at < bytes.length; at += asked.partBytes) {
     const part = bytes.subarray(at, at + asked.partBytes);
     const payload = new Uint8Array(2 + part.length);
@@ -197,6 +201,7 @@ class Comparison {
     const messageExpiry = remainingExpiry(value, this.deps.context.clock.wall());
     const { headers } = publishedHeaders(value.headers);
     const { version, past } = await this.#describe(topic, value);
+    const receivedMs = correctedReceiptMs(value);
     return {
       topic,
       payload: value.payload.toBase64(),
@@ -206,6 +211,7 @@ class Comparison {
       correlationData: correlationData?.toBase64(),
       headers: messageId === "" ? headers : [[ID_HEADER, messageId], ...headers],
       version: version!,
+      correctedMs: receivedMs && receivedMs + this.deps.clockRuns.correction(value.timestamp),
       past,
     };
   }

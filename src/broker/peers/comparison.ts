@@ -107,12 +107,16 @@ export interface CopiedValue {
   readonly correlationData?: string;
   readonly headers: Headers;
   readonly version: ValueVersion;
+  /** When the first broker received it, by the clock of the broker that answers. */
+  readonly correctedMs?: number;
   readonly past?: readonly PastReport[];
 }
 
 export interface ComparisonAnswer {
   /** Unix time in ms on the broker that answers. */
   readonly now: number;
+  /** The sum of the steps of its clock since its start, unless that is 0. */
+  readonly steppedMs?: number;
   readonly error?: string;
   readonly verdicts?: readonly StreamVerdict[];
   /** When its clock went back. It answers a `look` without topics. */

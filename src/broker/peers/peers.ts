@@ -7,6 +7,7 @@ import type { Destinations } from "../publishing/pipeline.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Channel } from "../channels/channel.ts";
+import { ClockRuns } from "./clock_runs.ts";
 import { compare } from "./compare.ts";
 import { ConnectedSenders } from "./connected_senders.ts";
 import { RecordedDeletions } from "./deletions.ts";
@@ -34,6 +35,7 @@ export class Peers {
   readonly twoWay = new TwoWayLinks();
   readonly values: TopicValues;
   readonly reports: KnownReports;
+  readonly clockRuns: ClockRuns;
   readonly senders = new ConnectedSenders();
   readonly streams: ReceivedStreams;
   readonly resends: Resends;
@@ -54,6 +56,7 @@ export class Peers {
     const home = destinations.providerOf(retained);
     const receipts = new Receipts(providers.map(roomIn), context);
     const makesRows = (topic: string) => this.publisher.tables?.takes?.(topic) === true;
+    this.clockRuns = new ClockRuns(home, context, configuration.bridges.length > 0);
     this.#erased = new ErasedFilters(home, context);
     const replays = new Replays(routes, this.#erased, receipts, makesRows);
     this.relays = new Relays(configuration, receipts, replays);
@@ -96,6 +99,7 @@ export class Peers {
     this.relays.active = true;
     await this.values.deletions.start();
     await this.reports.start();
+    await this.clockRuns.start();
     await this.relays.receipts.start();
     await this.#erased.start();
     await this.streams.start();

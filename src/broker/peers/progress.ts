@@ -79,7 +79,7 @@ export class ReceivedStreams {
       const progress = notes.map(({ progress }) => progress);
       const linked = new StreamLink(claim, progress, salvages, report);
       streams[at] = { id: claim.id, count: claims.length, link: linked, notes };
-      return { sender, ...linked.verdict };
+      return { sender, ...linked.verdict, takesHistory: true };
     });
   }
 

@@ -19,6 +19,12 @@ export const MOST_RANGES = 512;
  */
 export const StepKind = { Next: 0, Late: 1, Again: 2, Ahead: 3 } as const;
 
+/**
+ * The User Property of a record that the receiver has acknowledged before. Its consumers may have acted
+ * on it, so it goes only into `append` channels and tables.
+ */
+export const HISTORY_LABEL = ["saguin-history", "1"] as const;
+
 /** The label of a record. `span` counts its offset and those before it that the rule passed over. */
 export type StreamStep = readonly [stream: number, offset: Offset, span: number, kind: number];
 
@@ -71,6 +77,8 @@ export interface StreamClaim {
 export interface StreamVerdict extends Pick<StreamClaim, "versions" | "base"> {
   /** Names the user and the client id under which the receiver keeps the stream. */
   readonly sender: string;
+  /** True if the receiver knows `HISTORY_LABEL`. The last release would make jobs of such records. */
+  readonly takesHistory?: boolean;
   /** What each provider has whose note is older than it had reported. */
   readonly behind: readonly ProgressNote[];
   /** For a claim that `resumes`: the stream with its id or else its name, as each provider has it. */

@@ -185,7 +185,9 @@ export class PeerPublisher extends Publisher {
   wayOf(request: RelayedRequest): string | undefined {
     const { topic, qos, retain, payload, arrival } = request;
     if (qos === 0 || this.#isCopy(request)) return undefined;
-    return `${qos} ${arrival?.qos} ${retain} ${payload.length === 0} ${topic}`;
+    return `${qos} ${arrival?.qos} ${arrival?.isHistory} ${retain} ${
+      payload.length === 0
+    } ${topic}`;
   }
 
   /**
@@ -197,12 +199,12 @@ export class PeerPublisher extends Publisher {
     const way = this.wayOf(request);
     if (way === undefined || PRESENCE_EVENT.test(topic)) return way;
     const channel = this.destinations.routes.holder(topic)?.name ?? "";
-    return `${qos} ${retain} ${payload.length === 0} ${channel}`;
+    return `${qos} ${request.arrival?.isHistory} ${retain} ${payload.length === 0} ${channel}`;
   }
 
   /** A fetched copy of a value has no id, and a sent one has a new id. */
   #isCopy({ topic, retain, arrival }: RelayedRequest): boolean {
-    return arrival?.receivedMs !== undefined &&
+    return arrival?.receivedMs !== undefined && !arrival.isHistory &&
       setsValue(this.destinations.routes.holder(topic), retain) &&
       (arrival.id === undefined || isRenamed(arrival));
   }
@@ -225,6 +227,7 @@ export class PeerPublisher extends Publisher {
   #newerChange({ topic, retain, arrival }: RelayedRequest, clientId: string) {
     const link = this.peers.twoWay.of(clientId);
     if (link === undefined || arrival?.receivedMs === undefined) return undefined;
+    if (arrival.isHistory) return undefined;
     if (!setsValue(this.destinations.routes.holder(topic), retain)) return undefined;
     return link.newerThan(topic, arrival.receivedMs);
   }
@@ -245,11 +248,7 @@ export class PeerPublisher extends Publisher {
     }
     const arrival = arrivalIn(request);
     if (arrival === undefined) return message;
-    return withOriginTimes(
-      { ...message, bridge: arrival.path },
-      arrival.receivedMs,
-      arrival.expiredMs,
-    );
+    return withOriginTimes({ ...message, bridge: arrival.path }, arrival);
   }
 
   /** Adds what bridges must remember about a publish that sets or deletes a value. */
@@ -283,7 +282,10 @@ export class PeerPublisher extends Publisher {
     rights: Rights | undefined,
     request?: RelayedRequest,
   ): Accepted {
-    let accepted = super.accept(message, channel, rights, request);
+    let accepted = request?.arrival?.isHistory
+      ? this.#asHistory(message, channel, request)
+      : super.accept(message, channel, rights, request);
+    ({ message, channel } = accepted);
     if (request?.arrival?.repeated) accepted = { ...accepted, isRepeat: true };
     const key = request && receiptKey(request);
     const record = request?.arrival?.record;
@@ -314,6 +316,28 @@ export class PeerPublisher extends Publisher {
     // The channel or the sessions have the message from an earlier attempt.
     const rest = channel === undefined ? message : { ...message, retain: false };
     return { ...UNDELIVERED, message: rest, copies };
+  }
+
+  /** Workers and subscribers may have acted on such a record, and its topic may have a newer value. */
+  #asHistory(
+    message: BorrowedMessage,
+    channel: Destination | undefined,
+    request: RelayedRequest,
+  ): Accepted {
+    if (channel?.kind === "queue") {
+      const fields = { channel: channel.name, client_id: message.clientId };
+      this.context.log.warn(
+        "a refill makes no jobs of the records that this broker has lost",
+        fields,
+      );
+    }
+    const rows = channel?.kind === "queue"
+      ? undefined
+      : this.tables?.copies(message, "mqtt", undefined, request);
+    const kept = channel?.kind === "append"
+      ? { message, channel }
+      : { message: { ...message, retain: false } };
+    return { ...UNDELIVERED, ...kept, copies: rows ? [rows] : [], isRepeat: true };
   }
 
   /**

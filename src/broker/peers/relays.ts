@@ -19,6 +19,7 @@
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
+import { systemClock } from "../../platform/time/clock.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import type { BorrowedMessage, Headers, QoS } from "../../storage/record.ts";
 import { newestRecords } from "../../storage/paging/newest_records.ts";
@@ -26,8 +27,10 @@ import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import { BRIDGE_GREETING, FEATURES_HEADER } from "./features.ts";
+import { SHIFT_HEADER } from "./link_clock.ts";
+import type { OriginTimes } from "./origin_times.ts";
 import type { ArrivedRecord } from "./progress.ts";
-import type { StreamStep } from "./progress_format.ts";
+import { HISTORY_LABEL, type StreamStep } from "./progress_format.ts";
 import type { Receipts } from "./receipts.ts";
 import type { Replays, StoredAt } from "./replays.ts";
 import type { Resendable } from "./resends.ts";
@@ -36,7 +39,7 @@ import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 import type { JointWrite } from "../publishing/joint_write.ts";
 import { digest } from "../publishing/messages.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
-import { firstReceivedMs, RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
+import { differenceIn, firstReceivedMs, RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
 import { isWill, WILL_LABEL } from "../will_flag.ts";
 
 const NAME_HEADER = "broker";
@@ -74,7 +77,7 @@ type Published = TopicAndPayload & {
 type Answer = (refusal: Refusal | undefined) => void;
 
 /** Describes a publish that came from another broker. */
-export interface Arrival {
+export interface Arrival extends OriginTimes {
   readonly path: string;
   readonly id: string | undefined;
   /**
@@ -85,10 +88,6 @@ export interface Arrival {
   /** The QoS of the original publish, or undefined if the sending broker did not report it. */
   readonly qos: QoS | undefined;
   readonly turn: SequenceNumbers | undefined;
-  /** The Unix time in ms at which the first broker received the message, if the sender gave it. */
-  readonly receivedMs: number | undefined;
-  /** The Unix time in ms at which the message expired, if it had expired before it was sent. */
-  readonly expiredMs?: number;
   /** True if the message is a value that this broker has had before, so that it gets no rows. */
   repeated?: boolean;
   /** Set for a deleted value that a seek brings back. True if its topic has a later one by now. */
@@ -96,6 +95,8 @@ export interface Arrival {
   /** True if it may be a retained message that answers the SUBSCRIBE of our bridge. */
   snapshot?: boolean;
   readonly step?: StreamStep;
+  /** True if the message refills only `append` channels and tables. */
+  readonly isHistory?: boolean;
   /** Caches `keyOf`, which hashes the payload. It is of the topic as this broker stores it. */
   key?: string;
   record?: ArrivedRecord | undefined;
@@ -118,6 +119,8 @@ export interface RelayLabels {
   readonly turn: SequenceNumbers | undefined;
   readonly receivedMs: number | undefined;
   step?: StreamStep;
+  /** The value of `saguin-shift`. */
+  shiftMs?: number;
   /** True for a Will, if the receiver is a saguin. */
   readonly will: boolean;
 }
@@ -129,6 +132,7 @@ export function headersOf(labels: RelayLabels, content: TopicAndPayload): Header
   const headers: [string, string][] = id === undefined ? [] : [[ID_HEADER, id]];
   headers.push([VIA_HEADER, `${digest(content)};${qos};${trail}${place}${step}`]);
   if (receivedMs !== undefined) headers.push([RECEIVED_HEADER, String(receivedMs)]);
+  if (labels.shiftMs !== undefined) headers.push([SHIFT_HEADER, String(labels.shiftMs)]);
   if (labels.will) headers.push([...WILL_LABEL]);
   return headers;
 }
@@ -268,7 +272,9 @@ export class Relays {
     this.#storing.set(key, waiting);
     store((refusal) => {
       this.#storing.delete(key);
-      if (refusal === undefined) this.#remember(key, content.topic);
+      // A seek can still bring a record that a refill has stored nowhere.
+      const isLeftOut = arrival.isHistory && !arrival.homes?.length;
+      if (refusal === undefined && !isLeftOut) this.#remember(key, content.topic);
       for (const each of waiting) each(refusal);
     });
   }
@@ -339,6 +345,8 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
   const { headers, messageId } = publishedHeaders(userProperties);
   const ids = userProperties?.filter(isId) ?? [];
   const plain = ids.length === 1 && ids[0][1].length <= LONGEST_ID;
+  const receivedMs = sealed && timeIn(userProperties!, RECEIVED_HEADER);
+  const shiftMs = sealed && differenceIn(userProperties!, SHIFT_HEADER);
   return {
     path: sealed ? `${bridge}@${sealed[3]}` : bridge,
     id: plain ? messageId : undefined,
@@ -346,7 +354,11 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
     qos: sealed && Number(sealed[2]) as QoS,
     turn: bridge === "" && sealed?.[4] ? { own: +sealed[4], after: +sealed[5] } : undefined,
     step: bridge === "" ? sealed?.[6]?.split(",").map(Number) as StreamStep | undefined : undefined,
-    receivedMs: sealed && timeIn(userProperties!, RECEIVED_HEADER),
+    isHistory: sealed && userProperties!.some(([name]) => name === HISTORY_LABEL[0]),
+    receivedMs,
+    unsteppedMs: receivedMs === undefined || shiftMs === undefined
+      ? undefined
+      : receivedMs + shiftMs - systemClock.steppedMs,
     expiredMs: sealed && !published.properties.messageExpiry
       ? timeIn(userProperties!, EXPIRES_HEADER)
       : undefined,

@@ -42,7 +42,9 @@ export interface AlertRule
   readonly by: RuleColumn | undefined;
   /** The column that dates a reading. */
   readonly time: RuleColumn;
-  /** True if a route of the table has `received_at: origin`. */
+  /** `origin` if a route of the table has that `received_at`, and `here` if all have that. */
+  readonly receivedAt?: "here" | "origin";
+  /** True if stored rows may have a gateway's times. The alerts set it too, if gateways are known. */
   readonly byOrigin: boolean;
   /** True if a route of the table has `payload: sparkplug`. */
   readonly hasSparkplug: boolean;
@@ -65,8 +67,11 @@ export interface RuleColumn {
 }
 
 /** A table, and what its routes mean for the rules on it. */
-interface RoutedTable
-  extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters" | "described" | "named"> {
+interface RoutedTable extends
+  Pick<
+    AlertRule,
+    "receivedAt" | "byOrigin" | "hasSparkplug" | "filters" | "described" | "named"
+  > {
   readonly table: IngestTable;
   readonly storesCleared: boolean;
 }
@@ -77,10 +82,13 @@ export type RoutedTables = ReadonlyMap<string, RoutedTable>;
 export function routedTables(settings: Settings): RoutedTables {
   const tables = new Map<string, RoutedTable>();
   for (const [name, routes] of routesByTable(routesIn(settings))) {
+    const times = routes.map((each) => each.text("received_at"));
     tables.set(name, {
       table: resolveTable(name, routes),
       storesCleared: routes.some((each) => each.flag("store_cleared")),
-      byOrigin: routes.some((each) => each.text("received_at") === "origin"),
+      ...times.every((each) => each === "here") && { receivedAt: "here" },
+      ...times.includes("origin") && { receivedAt: "origin" },
+      byOrigin: times.includes("origin"),
       hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
       filters: routes.flatMap((each) => each.text("filter") ?? []),
     });

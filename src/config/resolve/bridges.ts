@@ -55,7 +55,8 @@ export interface BridgeRule {
   readonly topic: string | undefined;
   /** True if the rule also forwards the messages that other bridges of this broker received. */
   readonly relay: boolean;
-  readonly resendLost?: true;
+  /** If it is not set, a refill reaches only the peer's `append` channels and tables. */
+  readonly resendLost?: boolean;
   /**
    * If set, the rule works like a subscription at this QoS: messages at QoS 0 never wait for the
    * link, and the retained values are exchanged at each connect instead.
@@ -112,12 +113,13 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
   const block = [row, bridge].find(({ settings }) => settings.has("keep"));
   const bytes = block === undefined ? DEFAULT_KEEP_BYTES : block.number("keep");
   const maxQos = row.number("max_qos") as BridgeRule["maxQos"];
+  const resendLost = row.flag("resend_lost");
   return (expandBraces(row.text("filter")!) as string[]).map((filter) => ({
     direction,
     filter,
     topic: row.text("topic"),
     relay: row.flag("relay") === true,
-    ...row.flag("resend_lost") && { resendLost: true },
+    ...resendLost !== undefined && { resendLost },
     ...maxQos !== undefined && { maxQos },
     keep: direction === "in" || bytes === undefined || maxQos === 0
       ? undefined

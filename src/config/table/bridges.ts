@@ -180,10 +180,11 @@ export const BRIDGE_KEYS = [
   {
     path: "bridges.*.send_existing_values",
     kind: flag,
-    default: "false",
+    default: { says: "only to a saguin that has no newer ones" },
     doc: "Whether a new outbound rule begins by sending the retained messages and `latest` " +
-      "values that are already stored. If false, it sends only later changes. A webhook leaves " +
-      "out alerts that are already resolved.",
+      "values that are already stored. If true, any peer gets them, also from an older rule. " +
+      "If false, the rule sends only later changes. A webhook leaves out alerts that are " +
+      "already resolved.",
   },
   {
     path: "bridges.*.keep",
@@ -369,10 +370,11 @@ export const BRIDGE_KEYS = [
   {
     path: "bridges.*.topics.resend_lost",
     kind: flag,
-    default: "false",
+    default: { says: "only into the peer's `append` channels and tables" },
     doc: "Whether this outbound rule [sends records of an `append` channel " +
-      "again](refills.md) when a saguin peer has lost them, for " +
-      "example by restoring a backup. If false, the bridge only reports the loss.",
+      "again](refills.md) when a saguin peer has lost them, for example by restoring a backup. " +
+      "If true, they also become jobs and values there, and reach the subscribers of ordinary " +
+      "topics. If false, the bridge only reports the loss.",
   },
 ] as const satisfies readonly Key[];
 

@@ -199,10 +199,11 @@ export class IngestMaintenance {
     step: ClockStep,
     moved: Promise<void>,
   ): { ready: Promise<unknown>; done: Promise<unknown> } {
+    const from = toMilliseconds(step.rowsFrom ?? step.from);
     const rewound = this.rollups.map((rollups, table) =>
       new Promise<void>((ready) =>
         void this.#serials[table].run(async () => {
-          for (const kept of rollups) await this.#rewind(kept, toMilliseconds(step.from));
+          for (const kept of rollups) await this.#rewind(kept, from);
           ready();
           await moved;
         })

@@ -34,6 +34,8 @@ export const LabelFlag = {
   Turn: 16,
   Step: 32,
   Will: 64,
+  /** Stands for a `saguin-shift` of 0. Any other is among the MQTT properties. */
+  NoShift: 128,
 } as const;
 
 /**

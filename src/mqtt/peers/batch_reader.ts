@@ -165,7 +165,17 @@ export class BatchReader implements NestedPackets {
     const trail = this.#trail;
     const step = flags & LabelFlag.Step ? this.#step() : undefined;
     const turn = flags & LabelFlag.Turn ? this.#sequenceNumbers() : undefined;
-    return { id, qos, trail, turn, receivedMs, step, will: (flags & LabelFlag.Will) !== 0 };
+    const shiftMs = flags & LabelFlag.NoShift ? 0 : undefined;
+    return {
+      id,
+      qos,
+      trail,
+      turn,
+      receivedMs,
+      shiftMs,
+      step,
+      will: (flags & LabelFlag.Will) !== 0,
+    };
   }
 
   #sequenceNumbers(): RelayLabels["turn"] {

@@ -1,4 +1,5 @@
 import { zlib } from "../../platform/late_modules.ts";
+import { SHIFT_HEADER } from "../../broker/peers/link_clock.ts";
 import type { RelayLabels } from "../../broker/peers/relays.ts";
 import type { BorrowedDelivery } from "../../broker/session/link.ts";
 import { OutputBuffer } from "../../platform/output_buffer.ts";
@@ -60,6 +61,9 @@ export class BatchWriter {
   /** Returns false if the message is too large for a batch. */
   add(delivery: BorrowedDelivery, labels: RelayLabels, packetId: number, dup: boolean): boolean {
     const { message: { topic, payload }, qos } = delivery;
+    if (labels.shiftMs) {
+      delivery = { ...delivery, labels: [...delivery.labels, [SHIFT_HEADER, `${labels.shiftMs}`]] };
+    }
     const out = this.#records;
     const propertyBytes = publishPropertiesSize(delivery);
     const most = FIXED_BYTES + textFieldSize(topic) + textFieldSize(labels.id ?? "") +
@@ -104,8 +108,8 @@ export class BatchWriter {
   }
 
   /** Returns the flags that say which labels were written. */
-  #labels({ id, receivedMs, trail, turn, step, will }: RelayLabels): number {
-    let flags = will ? LabelFlag.Will : 0;
+  #labels({ id, receivedMs, shiftMs, trail, turn, step, will }: RelayLabels): number {
+    let flags = (will ? LabelFlag.Will : 0) | (shiftMs === 0 ? LabelFlag.NoShift : 0);
     if (id !== undefined && UUID_7.test(id)) {
       flags |= LabelFlag.UuidId;
       this.#time(parseInt(id.slice(0, 8) + id.slice(9, 13), 16));

@@ -1,7 +1,8 @@
 import { setsValue } from "../../broker/destination.ts";
 import { isSaguin } from "../../broker/peers/features.ts";
 import { HEALTH_TOPIC } from "../../broker/peers/gateways/health_format.ts";
-import { forAnotherBroker } from "../../broker/peers/origin_times.ts";
+import { clockGreeting, LinkClock } from "../../broker/peers/link_clock.ts";
+import { forAnotherBroker, shiftOf } from "../../broker/peers/origin_times.ts";
 import type { Peers } from "../../broker/peers/peers.ts";
 import { placeLabel, REPLACED_LABEL } from "../../broker/peers/places.ts";
 import { labelled } from "../../broker/peers/relays.ts";
@@ -9,7 +10,7 @@ import { isExpired, isOnlyForNow } from "../../broker/session/delivery.ts";
 import type { BorrowedDelivery, ClientLink } from "../../broker/session/link.ts";
 import type { Session } from "../../broker/session/session.ts";
 import { withWillFlag } from "../../broker/will_flag.ts";
-import type { Nanoseconds } from "../../platform/time/clock.ts";
+import { type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Headers } from "../../storage/record.ts";
 import { type Dialect, type DialectOf, PLAIN_MQTT, type Wire } from "../dialect.ts";
 import type { OutputQueue } from "../output_queue.ts";
@@ -31,6 +32,7 @@ class PeerDialect implements Dialect {
   readonly explain = storageLabel;
   readonly #batch: BatchWriter;
   readonly #since: Nanoseconds;
+  readonly #clock: LinkClock;
 
   constructor(
     private readonly peers: Peers,
@@ -39,7 +41,8 @@ class PeerDialect implements Dialect {
   ) {
     const { relays, context: { clock, limits } } = peers;
     this.#since = clock.wall();
-    this.greeting = relays.greeting;
+    this.#clock = new LinkClock();
+    this.greeting = [...relays.greeting, clockGreeting(toMilliseconds(this.#since))];
     this.nested = new BatchReader(false, limits.maxMessageSize);
     this.#batch = new BatchWriter(output.packets, () => output.schedule());
   }
@@ -47,13 +50,15 @@ class PeerDialect implements Dialect {
   deliver(wire: Wire, delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
     const { message } = delivery;
     const labels = this.peers.relays.labels(message, true);
+    labels.shiftMs = shiftOf(message, this.peers.clockRuns, this.#clock);
     const place = this.#placeLabel(delivery, packetId);
     delivery = this.#forPeer(delivery, place);
     if (this.#batch.add(delivery, labels, packetId, dup)) return true;
     if (wire.writePublish(labelled(delivery, labels), packetId, dup)) return true;
-    // A Will that just fits the bridge's limit matters more than its label.
-    return labels.will &&
-      wire.writePublish(labelled(delivery, { ...labels, will: false }), packetId, dup);
+    // A message that just fits the bridge's limit matters more than its time, or the label of a Will.
+    const send = (will: boolean) =>
+      wire.writePublish(labelled(delivery, { ...labels, shiftMs: undefined, will }), packetId, dup);
+    return send(labels.will) || labels.will && send(false);
   }
 
   asSent(delivery: BorrowedDelivery): BorrowedDelivery {
@@ -75,7 +80,7 @@ class PeerDialect implements Dialect {
   }
 
   received(packet: PublishPacket): PublishPacket {
-    return withWillFlag(packet);
+    return withWillFlag(this.#clock.received(packet));
   }
 
   #forPeer(

@@ -47,6 +47,8 @@ export interface ClockStep {
   readonly epoch: bigint;
   readonly from: bigint;
   readonly by: bigint;
+  /** Takes the place of `from` for the rows of tables, if some were dated before the start. */
+  readonly rowsFrom?: bigint;
 }
 
 /** All of them return milliseconds. */
@@ -97,8 +99,10 @@ export class SteppingClock {
   #last = 0n;
   #epoch: bigint;
   #began: bigint | undefined;
+  #earliestRow: bigint | undefined;
+  #steppedMs = 0;
 
-  constructor(private readonly sources: TimeSources, private readonly firstEpoch: bigint) {
+  constructor(private readonly sources: TimeSources, readonly firstEpoch: bigint) {
     this.#epoch = firstEpoch;
   }
 
@@ -109,6 +113,16 @@ export class SteppingClock {
 
   get lastStep(): ClockStep | undefined {
     return this.#steps.at(-1);
+  }
+
+  /** The sum of all steps since the start. */
+  get steppedMs(): number {
+    return this.#steppedMs;
+  }
+
+  /** Call it for a row that this clock has dated back by its age, so that a step moves it too. */
+  backdated(stamp: bigint): void {
+    if (stamp < (this.#earliestRow ?? Infinity)) this.#earliestRow = stamp;
   }
 
   readonly monotonic = (): number => this.sources.monotonic();
@@ -208,8 +222,18 @@ export class SteppingClock {
     const reached = this.#last - this.#epoch - BigInt(Math.abs(this.#pendingMs) * REACH) * MS;
     const from = reached > began ? reached : began;
     if (from === began || from + by < began) this.#began = from + by;
-    const step = { firstEpoch: this.firstEpoch, epoch: this.#epoch++, from, by };
+    const earliest = this.#earliestRow;
+    const hasEarlyRows = from === began && earliest !== undefined && earliest < from;
+    if (earliest !== undefined && (hasEarlyRows || earliest >= from)) this.#earliestRow! += by;
+    const step = {
+      firstEpoch: this.firstEpoch,
+      epoch: this.#epoch++,
+      from,
+      by,
+      ...hasEarlyRows && { rowsFrom: earliest },
+    };
     this.#steps.push(step);
+    this.#steppedMs += this.#pendingMs;
     this.#pendingMs = 0;
     this.#read();
     await follower(step);

@@ -77,7 +77,10 @@ export const HEALING = noteKind({
       starts: listOf(tuple(text, figure)),
       handled: listOf(tuple(text, fields({ offset: figure, firstMs: figure, lastMs: figure }))),
     },
-    { address: text },
+    {
+      address: text,
+      newRules: listOf(fields({ rule: earlierRule, except: listOf(filter) })),
+    },
   ),
   guards: "unsent",
   effect: "the bridge sends its values again",
@@ -97,7 +100,7 @@ const moreOfPeerStream = {
   tookOver: fields({ end: count }, { trusted: peerStream.versions }),
   loss: fields(
     { ranges, owed: mapOf(integer), until: count, held: mapOf(integer), end: count },
-    { resending: oneOf("rule", "operator"), needsSeek: flag, isOnlyDoubt: flag },
+    { resending: oneOf("rule", "operator"), needsSeek: flag, isOnlyDoubt: flag, inFull: ranges },
   ),
 };
 
@@ -231,6 +234,23 @@ export const CLOCK_SETBACKS = noteKind({
   topics: /^clock$/,
   shape: listOf(tuple(figure, figure)),
   effect: "bridges no longer know that this broker's clock has gone back",
+});
+
+/**
+ * The clock in each of the last runs: the epochs of its timestamps, the sum of its steps, its first and
+ * last noted times, and how far each bridge's peer was ahead of it at the end.
+ */
+export const CLOCK_RUNS = noteKind({
+  store: CLOCK_SETBACKS.store,
+  topics: /^runs$/,
+  shape: listOf(fields({
+    epochs: tuple(count, count),
+    steppedMs: integer,
+    firstMs: integer,
+    lastMs: integer,
+    peers: listOf(tuple(text, integer)),
+  })),
+  effect: "messages from before this start may get a wrong time at a bridge's peer",
 });
 
 export const KNOWN_REPORTS = noteKind({

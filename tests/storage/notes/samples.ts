@@ -157,6 +157,12 @@ export const SAMPLES: readonly Sample[] = [
     { clientId: "gw-north", user: "", state: "connected" },
   ),
   samples(bridge.CLOCK_SETBACKS, "clock", [], [[MS, 5]]),
+  samples(
+    bridge.CLOCK_RUNS,
+    "runs",
+    [],
+    [{ epochs: [7, 8], steppedMs: -5_000, firstMs: MS, lastMs: MS, peers: [["up", -60_000]] }],
+  ),
   samples(bridge.KNOWN_REPORTS, "in/state/a", [{ hash: "c2F", ms: MS, id: "i", from: "pump" }]),
   samples(bridge.KNOWN_REPORTS, "erased c2Fnd", [], [{ hash: "", ms: 0 }]),
   samples(

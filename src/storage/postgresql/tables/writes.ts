@@ -99,7 +99,7 @@ export class TableWrites {
         return this.maintenances.find(({ unfilled }) => unfilled.length > 0)!.fill(this.runner);
       case "restampIngested": {
         const { table, highestId } = this.maintenances[write.table];
-        const { epoch, by, from } = write.step;
+        const { epoch, by, rowsFrom: from = write.step.from } = write.step;
         const after = Math.max(write.at, highestId);
         const end = (await this.#before(epoch + 1n))[write.table];
         const last = Math.min(end, after + RESTAMP_ROWS);

@@ -37,7 +37,8 @@ export class IngestStamps {
    * The batch begins after the row id `lowest`.
    * @return the id to continue after, or undefined when the table is finished
    */
-  restamp(table: number, { epoch, from, by }: ClockStep, lowest: number): number | undefined {
+  restamp(table: number, step: ClockStep, lowest: number): number | undefined {
+    const { epoch, by, rowsFrom: from = step.from } = step;
     const after = Math.max(lowest, this.#beforeRun[table]);
     const end = this.#before(epoch + 1n)[table];
     const last = Math.min(end, after + RESTAMP_ROWS);
