@@ -16,6 +16,7 @@ import {
   type Terms,
 } from "./client/connection.ts";
 import { type Incoming, type PeerAcknowledgement, refusalText } from "./client/server_packets.ts";
+import { CopyRestraint } from "./copy_restraint.ts";
 import { Healer } from "./heal/healer.ts";
 import { HealthReporter } from "./health.ts";
 import { Inbox } from "./inbound/inbox.ts";
@@ -63,9 +64,11 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   readonly #isSaguin = new Map<string, boolean>();
   readonly #said = new Set<string>();
   #carriedBefore = 0;
+  #copy: CopyRestraint;
 
   constructor(settings: BridgeConfiguration, broker: BridgeCore, home: Provider) {
     super(settings, broker, home);
+    this.#copy = new CopyRestraint(broker.peers.copyMark, settings.name, broker.context.log);
     const { context } = broker;
     this.subscriptions = new PeerSubscriptions(
       this.deps,
@@ -89,6 +92,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
 
   protected override async load(): Promise<void> {
     await this.broker.peers.serve();
+    await this.broker.peers.copyMark.start();
     await this.subscriptions.load();
     await this.inbox.load();
   }
@@ -100,7 +104,9 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
 
   override continueCounts(old: BridgeBase): void {
     super.continueCounts(old);
-    if (old instanceof Bridge) this.#health = old.#health;
+    if (!(old instanceof Bridge)) return;
+    this.#health = old.#health;
+    this.#copy = old.#copy;
   }
 
   #feedsLog(filter: string): boolean {
@@ -112,6 +118,9 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   }
 
   protected override begin(): void {
+    if (this.#copy.id !== undefined) {
+      this.deps.warn("the database is a restored copy, so a bridge gives way to its original");
+    }
     this.#connect();
   }
 
@@ -139,6 +148,8 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.inbox.hearWaiting();
     super.tick();
     this.#health.tick(this.rules);
+    const { connected, context: { clock } } = this.deps;
+    if (connected) this.#copy.connectedFor(clock.monotonic() - this.changedAt);
   }
 
   #connect(
@@ -149,7 +160,8 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     const { settings, context } = this.deps;
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
     const dialled = { ...settings, peer: this.deps.addresses.current };
-    this.#connection = new PeerConnection(dialled, level, this, context, greeting, asBridge);
+    const { id } = this.#copy;
+    this.#connection = new PeerConnection(dialled, level, this, context, greeting, asBridge, id);
     void this.#connection.run();
   }
 
@@ -251,11 +263,13 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     return this.outbox.isHeldUp;
   }
 
-  ended({ reason, kind }: ConnectionLoss): void {
+  ended(loss: ConnectionLoss): void {
+    const { reason, kind } = loss;
     const { deps, deps: { settings, connected } } = this;
     const peer = deps.addresses.current.text;
-    if (connected) this.#lost({ reason, kind });
+    const awayMs = connected ? this.#lost(loss) : 0;
     if (deps.stopped) return;
+    if (awayMs > 0) return this.#stayAway(awayMs, reason);
     if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
       return this.#connect(4);
     }
@@ -277,7 +291,22 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     else deps.warn("a bridge cannot connect and keeps trying", fields);
   }
 
-  #lost(loss: ConnectionLoss): void {
+  /** The other addresses are not tried, because they may lead to the same session. */
+  #stayAway(pauseMs: number, reason: string): void {
+    const { deps } = this;
+    deps.whyDown = "this broker runs on a restored copy and keeps losing its connection, so its " +
+      `original may be alive; it waits ${pauseMs / 1_000} s before it tries again`;
+    deps.warn("a bridge of a restored copy backs off, because its original may be alive", {
+      peer: deps.addresses.current.text,
+      reason,
+      pause_ms: pauseMs,
+    });
+    this.outbox.dropUnkept();
+    this.retry.failed(pauseMs);
+  }
+
+  /** Returns how long a restored copy must stay away, in ms. */
+  #lost(loss: ConnectionLoss): number {
     const carried = this.deps.sent + this.deps.received > this.#carriedBefore;
     const upMs = this.change(false);
     this.withdrawUnstored("the link ended");
@@ -290,5 +319,11 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
     const setAside = this.outbox.lost(loss);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();
+    return this.#copy.lost(
+      loss,
+      upMs,
+      this.deps.settings.retryMaxMs,
+      this.#connection!.isKnownCopy,
+    );
   }
 }

@@ -2,7 +2,12 @@ import type { SessionStore, StoredWill } from "../storage/contract.ts";
 import type { ConsumerGroups } from "./channels/groups/consumer_groups.ts";
 import type { Context } from "./context.ts";
 import type { ControlTopics } from "./control/control.ts";
-import type { ConnectRequest, PassedOver, SessionClaim } from "./lifecycle/claim.ts";
+import {
+  type ConnectRequest,
+  ORIGINAL_IS_ALIVE,
+  type PassedOver,
+  type SessionClaim,
+} from "./lifecycle/claim.ts";
 import { connectWithAnswers, permit } from "./lifecycle/connect_access.ts";
 import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
 import type { DisconnectCause, Sessions } from "./lifecycle/sessions.ts";
@@ -54,7 +59,11 @@ export class ClientRequests {
       if (refusal !== undefined) return refusal;
     }
     if (request.saguin) await this.parts.peers.serve();
-    return await this.parts.sessions.claim(request);
+    const claim = await this.parts.sessions.claim(request);
+    if (claim === ORIGINAL_IS_ALIVE) {
+      this.parts.peers.gateways.refusedCopy(this.parts.sessions.get(request.clientId));
+    }
+    return claim;
   }
 
   /** Called when the listener has completed a claim. */

@@ -1,3 +1,4 @@
+import { copyIdOf } from "../broker/peers/copy_label.ts";
 import { greets, isSaguin } from "../broker/peers/features.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
@@ -76,6 +77,7 @@ export function admitConnect(
       cleanStart: packet.cleanStart,
       bridge: isBridge(packet),
       saguin: isSaguin(packet.userProperties),
+      copyId: copyIdOf(packet.userProperties),
       expiry: level === 5 ? packet.sessionExpiry ?? 0 : packet.cleanStart ? 0 : NEVER_SECONDS,
       receiveMaximum: (level === 5 ? packet.receiveMaximum : maxInflightMessages) ??
         LARGEST_RECEIVE_MAXIMUM,

@@ -1,4 +1,5 @@
 /** A bridge rarely sends these packets, so the code favours simplicity over speed. */
+import { copyLabel } from "../../broker/peers/copy_label.ts";
 import { BRIDGE_GREETING, FEATURES_HEADER } from "../../broker/peers/features.ts";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import { BRIDGE_BIT } from "../../mqtt/codec/decode.ts";
@@ -22,6 +23,7 @@ export const DISCONNECT = packet(PacketType.Disconnect << 4, []);
  * above that size.
  * @param greeting whether to send the User Properties by which two saguin brokers recognise each other
  * @param asBridge whether to set the bit of the protocol level that marks the client as a bridge
+ * @param copyId is sent with the greeting if the broker runs on a restored copy
  */
 export function connectPacket(
   bridge: BridgeConfiguration,
@@ -29,6 +31,7 @@ export function connectPacket(
   password: Uint8Array | undefined,
   greeting = true,
   asBridge = false,
+  copyId?: string,
 ): Uint8Array {
   const { statusTopic, user, cleanSession } = bridge;
   const expiry = cleanSession ? 0 : bridge.sessionExpiryMs / 1_000;
@@ -45,6 +48,7 @@ export function connectPacket(
         ? [
           ...[PropertyId.UserProperty, ...BRIDGE_GREETING.flatMap(field)],
           ...[PropertyId.UserProperty, ...FEATURES_HEADER.flatMap(field)],
+          ...copyId ? [PropertyId.UserProperty, ...copyLabel(copyId).flatMap(field)] : [],
         ]
         : [],
     ]),

@@ -1,4 +1,5 @@
 import type { Context } from "../../broker/context.ts";
+import { copyIdOf } from "../../broker/peers/copy_label.ts";
 import { greets, isSaguin } from "../../broker/peers/features.ts";
 import { clockIn, type GivenTime } from "../../broker/peers/link_clock.ts";
 import { labelled, type RelayLabels } from "../../broker/peers/relays.ts";
@@ -50,6 +51,8 @@ export interface ConnectionLoss {
    * send messages again. `read_only` means that it leaves a peer that cannot store them.
    */
   readonly kind?: "version" | "properties" | "unanswered" | "resend" | "read_only";
+  /** True if the peer or the network has closed the connection, and not the bridge. */
+  readonly byPeer?: boolean;
 }
 
 export interface ConnectionEvents {
@@ -96,6 +99,8 @@ export class PeerConnection {
   readonly packets = new PacketWriter();
   /** True if the peer has ended this connection because another one took its session. */
   wasTakenOver = false;
+  /** True if the peer knows that this is a restored copy, and protects the original itself. */
+  isKnownCopy = false;
   readonly #abort = new AbortController();
   #socket: SocketWriter | undefined;
   readonly #input: ServerPackets;
@@ -134,6 +139,7 @@ export class PeerConnection {
     readonly greeting = true,
     /** Whether the MQTT 3.1.1 CONNECT marks the client as a bridge, as `try_private` asks. */
     readonly asBridge = false,
+    private readonly copyId?: string,
   ) {
     this.packets.level = level;
     this.#input = new ServerPackets(level, context.limits.maxMessageSize);
@@ -158,13 +164,15 @@ export class PeerConnection {
       });
       this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
       this.#connectSentAt = this.context.clock.monotonic();
-      this.send(connectPacket(bridge, this.level, secrets.password, this.greeting, this.asBridge));
+      const { level, greeting, asBridge, copyId } = this;
+      this.send(connectPacket(bridge, level, secrets.password, greeting, asBridge, copyId));
       await this.#read(link);
       const unanswered = " without answering CONNECT; if that lasts, check the scheme, " +
         "cert_file and protocol_version" +
         (this.level === 5 && this.greeting ? ", or set connect_user_properties: false" : "") +
         (this.asBridge ? ", or set try_private: false" : "");
-      this.end({ reason: `the peer closed the connection${this.#open ? "" : unanswered}` });
+      const reason = `the peer closed the connection${this.#open ? "" : unanswered}`;
+      this.end({ reason, byPeer: true });
     } catch (error) {
       this.#failed(error);
     }
@@ -185,7 +193,8 @@ export class PeerConnection {
     if (!(error instanceof MalformedPacket)) {
       const text = errorText(error);
       const unknown = this.bridge.proxy === undefined && text.includes("getaddrinfo");
-      this.end({ reason: unknown ? `unknown host ${this.bridge.peer.host}: ${text}` : text });
+      const reason = unknown ? `unknown host ${this.bridge.peer.host}: ${text}` : text;
+      this.end({ reason, byPeer: true });
     } else this.end({ reason: `the peer does not speak MQTT: ${error.reason}` });
   };
 
@@ -227,7 +236,8 @@ export class PeerConnection {
     } else if (!this.#open) this.#connack(packet);
     else if (packet.type === PacketType.Disconnect) {
       this.wasTakenOver = packet.code === Reason.SessionTakenOver;
-      this.end({ reason: `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}` });
+      const reason = `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}`;
+      this.end({ reason, byPeer: true });
     } else if (packet.packetId !== 0) {
       if (this.#defining.size > 0) this.#confirmAlias(packet);
       this.#mayPrompt = true;
@@ -285,6 +295,7 @@ export class PeerConnection {
       });
     }
     this.#open = true;
+    this.isKnownCopy = copyIdOf(properties.userProperties) !== undefined;
     this.#timer?.cancel();
     this.#watch((properties.serverKeepAlive ?? 0) * 1_000 || bridge.keepAliveMs);
     this.packets.maximumPacketSize = properties.maximumPacketSize ?? LARGEST_PACKET_BYTES;

@@ -28,6 +28,8 @@ export interface ConnectRequest {
   readonly bridge?: boolean;
   /** True if that other broker is a saguin. */
   readonly saguin?: boolean;
+  /** Set if that saguin runs on a restored copy of its database. */
+  readonly copyId?: string;
   /**
    * The requested session expiry in seconds. For MQTT 3.1.1 it is 0 with Clean Session, and "never"
    * without.
@@ -72,11 +74,12 @@ export function logIn(session: Session, { user, access, login }: ConnectRequest)
 
 export function noteConnection(
   session: Session,
-  { login, cleanStart, bridge, saguin }: ConnectRequest,
+  { login, cleanStart, bridge, saguin, copyId }: ConnectRequest,
   { listener, address }: ClientLink,
 ): void {
   session.lifetime.bridge = bridge === true;
   session.lifetime.saguin = saguin === true;
+  session.lifetime.copyId = copyId;
   session.lifetime.lastConnection = {
     listener,
     address,
@@ -114,6 +117,22 @@ export const ANOTHER_USERS: Refusal = {
   cause:
     "the client id belongs to a session of another user; see shared_client_ids of the ACL file",
 };
+
+/** A bridge takes some other codes for a refusal of its User Properties, and would try without them. */
+export const ORIGINAL_IS_ALIVE: Refusal = {
+  code: Reason.ServerBusy,
+  reason: "this is a restored copy of a gateway that is still connected; it is admitted when " +
+    "that connection ends or misses its Keep Alive",
+};
+
+/**
+ * Returns true if a restored copy asks for a session whose connection is alive. It may replace its
+ * own connection, and one without a Keep Alive, whose death would never show.
+ */
+export function isCopyOfLiving({ copyId }: ConnectRequest, held: Session | undefined): boolean {
+  if (copyId === undefined || held?.link === undefined || held.link.open === false) return false;
+  return held.lifetime.copyId !== copyId && held.lifetime.lastConnection.keepAlive > 0;
+}
 
 const ID_NARROWED: Lapse = {
   why: "the user may no longer have this client id",

@@ -10,6 +10,7 @@ import type { Channel } from "../channels/channel.ts";
 import { ClockRuns } from "./clock_runs.ts";
 import { compare } from "./compare.ts";
 import { ConnectedSenders } from "./connected_senders.ts";
+import { CopyMark } from "./copy_mark.ts";
 import { RecordedDeletions } from "./deletions.ts";
 import { ErasedFilters } from "./erased_filters.ts";
 import type { GatewayFinding } from "./gateways/health_format.ts";
@@ -40,6 +41,7 @@ export class Peers {
   readonly streams: ReceivedStreams;
   readonly resends: Resends;
   readonly gateways: Gateways;
+  readonly copyMark: CopyMark;
   /** What this broker's bridges report of it. The services around the core set it. */
   examine = () => ({ problems: 0, findings: [] as readonly GatewayFinding[] });
   readonly #erased: ErasedFilters;
@@ -79,6 +81,7 @@ export class Peers {
     this.streams = new ReceivedStreams(databases, this.senders, this.resends, context.log);
     const ofSessions = providers.find(({ name }) => name === configuration.session.storage)!;
     this.gateways = new Gateways(roomIn(ofSessions), context);
+    this.copyMark = new CopyMark([ofSessions, ...providers], context);
     this.publisher = new PeerPublisher(context, destinations, this);
   }
 
@@ -90,6 +93,7 @@ export class Peers {
   async restore(channels: readonly AppendStore[]): Promise<void> {
     await this.values.deletions.resume();
     if (this.values.deletions.store === undefined) return;
+    await this.copyMark.restore();
     await this.relays.restore(channels, this.context.log);
     await this.serve();
   }

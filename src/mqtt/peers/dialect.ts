@@ -1,4 +1,5 @@
 import { setsValue } from "../../broker/destination.ts";
+import { copyIdOf, copyLabel } from "../../broker/peers/copy_label.ts";
 import { isSaguin } from "../../broker/peers/features.ts";
 import { HEALTH_TOPIC } from "../../broker/peers/gateways/health_format.ts";
 import { clockGreeting, LinkClock } from "../../broker/peers/link_clock.ts";
@@ -22,7 +23,9 @@ import { storageLabel } from "./storage_label.ts";
 /** Gives the bridge of another saguin its dialect, and every other client plain MQTT. */
 export function dialectsOf(peers: Peers): DialectOf {
   return ({ userProperties }, clientId, output) =>
-    isSaguin(userProperties) ? new PeerDialect(peers, clientId, output) : PLAIN_MQTT;
+    isSaguin(userProperties)
+      ? new PeerDialect(peers, clientId, output, copyIdOf(userProperties))
+      : PLAIN_MQTT;
 }
 
 /** The connection of another saguin's bridge: it gets labelled messages, and uses batches. */
@@ -38,11 +41,16 @@ class PeerDialect implements Dialect {
     private readonly peers: Peers,
     private readonly clientId: string,
     output: OutputQueue,
+    copyId: string | undefined,
   ) {
     const { relays, context: { clock, limits } } = peers;
     this.#since = clock.wall();
     this.#clock = new LinkClock();
-    this.greeting = [...relays.greeting, clockGreeting(toMilliseconds(this.#since))];
+    this.greeting = [
+      ...relays.greeting,
+      clockGreeting(toMilliseconds(this.#since)),
+      ...copyId === undefined ? [] : [copyLabel(copyId)],
+    ];
     this.nested = new BatchReader(false, limits.maxMessageSize);
     this.#batch = new BatchWriter(output.packets, () => output.schedule());
   }

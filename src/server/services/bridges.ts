@@ -91,6 +91,8 @@ export class BridgeService {
   async join(broker: BridgeCore): Promise<void> {
     this.#broker = broker;
     this.#known = new Set(broker.channels);
+    broker.peers.copyMark.bridges = () =>
+      this.#wanted.filter(({ webhook }) => webhook === undefined).map(({ name }) => name);
     memory.add({
       name: BRIDGE_QUEUES,
       measure: (report) => {

@@ -162,6 +162,17 @@ export const BRIDGE_ROSTER = noteKind({
   effect: "nothing warns of the records that a renamed or removed bridge has left in channels",
 });
 
+/**
+ * The identity of the database that this note was written to, and whether that is a restored copy.
+ * `ended` has the bridges that no longer count as one.
+ */
+export const DATABASE_ORIGIN = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^origin$/,
+  shape: fields({}, { identity: text, copy: fields({ id: text, ended: listOf(text) }) }),
+  effect: "the bridges forget whether this database is a restored copy",
+});
+
 export const RETRY_BUDGET = noteKind({
   store: BRIDGE_NOTES,
   topics: /^[^/]+\/parked\/budget$/,

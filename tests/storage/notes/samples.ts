@@ -118,6 +118,13 @@ export const SAMPLES: readonly Sample[] = [
     { name: "up", isWebhook: false, rules: [{ filter: "log/#", topic: "north/$#", relay: true }] },
     { name: "office", isWebhook: true, rules: [{ filter: "#", relay: false }], ends: [["log", 8]] },
   ]),
+  samples(
+    bridge.DATABASE_ORIGIN,
+    "origin",
+    {},
+    { identity: "16384/16401" },
+    { copy: { id: "0123456789abcdef", ended: ["up"] } },
+  ),
   samples(bridge.RETRY_BUDGET, "up/parked/budget", { bytes: -10.5, ms: MS }),
   samples(
     bridge.BRIDGE_LOSSES,

@@ -47,3 +47,24 @@ export class DuplicateSigns {
     if (takesTurns) this.add(1, now);
   }
 }
+
+/**
+ * Tells a copy that runs beside its original from a real recovery. That is refused too, but only
+ * until the dead connection has missed its Keep Alive. Times are monotonic.
+ */
+export class RefusedCopy {
+  isProved = false;
+  /** The connection that the copy was last refused for, and since when. */
+  #living: { readonly link: WeakRef<object>; readonly since: number } | undefined;
+  #lastAt = 0;
+
+  refused(link: object, keepAliveMs: number, now: number): void {
+    if (this.#living?.link.deref() !== link) this.#living = { link: new WeakRef(link), since: now };
+    this.isProved ||= now - this.#living!.since > 2 * keepAliveMs;
+    this.#lastAt = now;
+  }
+
+  hasGone(now: number): boolean {
+    return now - this.#lastAt >= PROOF.gapMs;
+  }
+}

@@ -10,7 +10,7 @@ import type { OptionalSpace } from "../../publishing/optional_space.ts";
 import type { ClientLink } from "../../session/link.ts";
 import type { Session } from "../../session/session.ts";
 import type { StreamClaim } from "../progress_format.ts";
-import { DuplicateSigns } from "./duplicates.ts";
+import { DuplicateSigns, RefusedCopy } from "./duplicates.ts";
 import { decodeHealth } from "./health_format.ts";
 import { GatewayStore, type StoredGateway } from "./store.ts";
 
@@ -33,6 +33,7 @@ export interface KnownGateway extends StoredGateway {
 /** The saguins that bridge to this broker, or did so within the longest session expiry. */
 export class Gateways {
   readonly #byId = new Map<string, KnownGateway>();
+  readonly #copies = new Map<string, RefusedCopy>();
   readonly #store: GatewayStore;
   #sweep: Timer | undefined;
   #uncount: (() => void) | undefined;
@@ -114,6 +115,14 @@ export class Gateways {
     this.#store.changed(gateway);
   }
 
+  /** Call it when a restored copy was refused for the sake of this session's connection. */
+  refusedCopy(session: Session | undefined): void {
+    if (session?.link === undefined || !this.#byId.has(session.clientId)) return;
+    const { clientId, link, lifetime: { lastConnection: { keepAlive } } } = session;
+    this.#copies.getOrInsertComputed(clientId, () => new RefusedCopy())
+      .refused(link, 1_000 * keepAlive, this.context.clock.monotonic());
+  }
+
   /** Takes the claims with which a bridge asks for lost records. */
   claimed(clientId: string, link: ClientLink, claims: readonly StreamClaim[]): void {
     const gateway = this.#byId.get(clientId);
@@ -132,11 +141,16 @@ export class Gateways {
     return true;
   }
 
-  /** Returns the client ids that two machines keep taking from each other. */
+  /** Returns the client ids that two machines use. */
   duplicates(): string[] {
     const now = this.context.clock.monotonic();
-    return [...this.context.counters.takeovers.contested(now)]
-      .filter((clientId) => this.#byId.get(clientId)?.signs?.areProof(now)).sort();
+    const contested = [...this.context.counters.takeovers.contested(now)]
+      .filter((clientId) => this.#byId.get(clientId)?.signs?.areProof(now));
+    for (const [clientId, copy] of this.#copies) {
+      if (copy.hasGone(now)) this.#copies.delete(clientId);
+    }
+    const copied = this.#copies.keys().filter((clientId) => this.#copies.get(clientId)!.isProved);
+    return [...new Set([...contested, ...copied])].sort();
   }
 
   /** All duplicates are one problem without a subject, because a subject is shown to every operator. */
@@ -144,8 +158,8 @@ export class Gateways {
     const ids = this.duplicates();
     if (ids.length === 0) return;
     const says = (which: string) =>
-      `Several gateways use ${which}, and keep taking the connection from each other. ` +
-      "Switch the copied card off, or give it a name of its own";
+      `Several gateways use ${which}, so they take the connection from each other, or one is ` +
+      "refused as a restored copy. Switch the copied card off, or give it a name of its own";
     const more = ids.length > DUPLICATES_NAMED ? ` and ${ids.length - DUPLICATES_NAMED} more` : "";
     yield {
       ...warning("duplicate_gateway", "", says(some(ids.length, "client id"))),
