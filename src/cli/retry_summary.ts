@@ -12,11 +12,14 @@ export function retrySummary(queue: QueueChannelConfiguration): string {
   }
   const attempts = `channel ${name} gives a job ${maxAttempts} attempts, which last at least`;
   if (backoff.kind === "none") {
-    return `${attempts} 0s; without retry.backoff, a short outage can use them all up`;
+    return `${attempts} 0s; with retry.backoff none, a short outage can use them all up`;
   }
   const delays = maxAttempts - 1;
-  const ms = backoff.baseMs *
-    (backoff.kind === "linear" ? delays * maxAttempts / 2 : 2 ** delays - 1);
+  const { kind, baseMs, mostMs = Infinity } = backoff;
+  const growing = Math.min(delays, Math.floor(Math.log2(mostMs / baseMs)) + 1);
+  const ms = kind === "linear"
+    ? baseMs * delays * maxAttempts / 2
+    : baseMs * (2 ** growing - 1) + (growing < delays ? (delays - growing) * mostMs : 0);
   const expiry = jobExpiresAfterMs < ms
     ? `, but the job expires after ${writeDuration(jobExpiresAfterMs)} (job_expires_after)`
     : "";

@@ -291,4 +291,4 @@ export interface QueueChannelConfiguration
 
 export type BackoffConfiguration =
   | { readonly kind: "none" }
-  | { readonly kind: "linear" | "exponential"; readonly baseMs: number };
+  | { readonly kind: "linear" | "exponential"; readonly baseMs: number; readonly mostMs?: number };

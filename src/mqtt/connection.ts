@@ -52,6 +52,7 @@ const NO_CONNACK_FITS: Refusal = {
 };
 
 const LOST: DisconnectCause = { kind: "lost" };
+const CUT: DisconnectCause = { kind: "lost", isCut: true };
 
 /** The client is alive, so its Will is discarded and none of its jobs is blamed. */
 const FOR_RESEND: DisconnectCause = { kind: "clean", expiry: undefined, will: false };
@@ -568,6 +569,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
 
   end(closeReason: CloseReason): void {
     if (!this.reading) return;
+    if (this.#disconnectCause === LOST) this.#disconnectCause = CUT;
     this.#countClose(closeReason);
     this.#broker.presence?.mqttClosed(this, closeReason);
     this.#state = "closing";

@@ -11,6 +11,7 @@ import { fleetWarnings } from "./fleet/states.ts";
 import { lacksConsumer, lacksWorker, type LossCount, readerLosses } from "./losses.ts";
 import { isLately } from "./recent_counts.ts";
 import type { AmqpView } from "./views.ts";
+import { DEAD_LETTERS, deadLettersWarning } from "../broker/channels/queue/new_dead_letters.ts";
 import { ownTopicOf } from "../broker/topic_level.ts";
 import {
   alertNameOf,
@@ -36,9 +37,10 @@ export async function allProblems(
   namesClients = false,
 ): Promise<Problem[]> {
   const { broker, amqp, problems } = dashboard.deps;
+  const listed = problems.read().filter((each) => each.severity !== "unknown");
   // Alerts do not see these, so none may be critical.
   const warnings: ProblemWarning[] = [
-    ...ofStats(stats),
+    ...ofStats(stats, listed),
     ...fleetWarnings(stats.gateways),
     ...amqp ? ofAmqp(amqp) : [],
     ...await ofSlowClients(broker, dashboard.behind),
@@ -47,7 +49,7 @@ export async function allProblems(
     ...ofControlCharacters(broker, namesClients),
     ...ofTakeovers(broker, namesClients),
   ];
-  return [...problems.read().filter((each) => each.severity !== "unknown"), ...warnings];
+  return [...listed, ...warnings];
 }
 
 /** Returns the lines of the page's "Needs attention". */
@@ -87,16 +89,16 @@ function* ofTakeovers(
   }
 }
 
-function* ofStats({ channels, groups }: BrokerStats): Iterable<ProblemWarning> {
+function* ofStats(
+  { channels, groups }: BrokerStats,
+  listed: readonly Problem[],
+): Iterable<ProblemWarning> {
   for (const channel of channels) {
     const { name } = channel;
     if (channel.type !== "queue") continue;
-    if (channel.unresolvedDeadLetters > 0) {
-      yield warning(
-        "dead_letters",
-        name,
-        `Queue ${name} has ${some(channel.unresolvedDeadLetters, "dead letter")}`,
-      );
+    const isListed = listed.some(({ kind, subject }) => kind === DEAD_LETTERS && subject === name);
+    if (channel.unresolvedDeadLetters > 0 && !isListed) {
+      yield deadLettersWarning(name, channel.unresolvedDeadLetters);
     }
     if (lacksWorker(channel)) {
       yield warning(

@@ -60,6 +60,7 @@ export class ProblemList {
       ...this.broker.context.readerLosses.problems(surveyReaders(this.broker)),
       ...this.broker.context.subscriberLosses.problems(),
       ...ofUnstoredSessions(this.broker),
+      ...ofDeadLetters(this.broker),
       ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
     ];
   }
@@ -182,6 +183,12 @@ function* ofUnstoredSessions({ sessions: { unstored: { size } } }: OperationsCor
   const sessions = size === 1 ? "A durable session is" : `${size} durable sessions are`;
   const text = `${sessions} not stored because storage is full, and would be lost in a crash`;
   yield warning("unstored_sessions", "", text);
+}
+
+function ofDeadLetters({ channels }: OperationsCore): Problem[] {
+  return channels.flatMap((channel) =>
+    channel.kind === "queue" && channel.moves.recent.problem(channel.unresolved) || []
+  );
 }
 
 function ofUntried({ providers }: OperationsCore): Doubt[] {

@@ -109,14 +109,18 @@ Deno.test("--check-config says how long a queue's attempts last at the least", a
   c: {type: queue, job_expires_after: 1m, retry: {backoff: exponential, backoff_base: 5s}}
   d: {type: queue, retry: {max_attempts: 1, backoff: linear, backoff_base: 2s}}
   e: {type: queue, retry: {max_attempts: 5000, backoff: exponential, backoff_base: 1s}}
+  f: {type: queue, retry: {backoff: none}}
+  g: {type: queue, retry: {max_attempts: 9}}
 `,
   );
   assert.deepEqual(stdout.match(/(?<=^retry: channel ).*/gm), [
-    "a gives a job 5 attempts, which last at least 0s; without retry.backoff, a short outage can use them all up",
+    "a gives a job 5 attempts, which last at least 75s (retry.backoff)",
     "b gives a job 5 attempts, which last at least 20s (retry.backoff)",
     "c gives a job 5 attempts, which last at least 75s (retry.backoff), but the job expires after 1m (job_expires_after)",
     "d gives a job 1 attempt, so its first failure makes it a dead letter",
     "e gives a job 5000 attempts, which last at least 3650d (retry.backoff)",
+    "f gives a job 5 attempts, which last at least 0s; with retry.backoff none, a short outage can use them all up",
+    "g gives a job 9 attempts, which last at least 915s (retry.backoff)",
   ]);
 });
 

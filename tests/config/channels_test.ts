@@ -196,7 +196,8 @@ Deno.test("a queue brings its dead-letter channel, on its provider, under its fi
     jobExpiresAfterMs: 21_600_000,
     maxAttempts: 1,
     backoff: { kind: "exponential", baseMs: 2_000 },
-    countLostConnections: false,
+    countLostConnections: true,
+    deliverExpired: false,
     doneOn: "answer",
     deadLetter: "welds__dlq",
   });
@@ -231,7 +232,7 @@ Deno.test("a queue without further keys takes the defaults", () => {
   assert.equal(queue.visibilityTimeoutMs, 30_000);
   assert.equal(queue.jobExpiresAfterMs, undefined);
   assert.equal(queue.maxAttempts, 5);
-  assert.deepEqual(queue.backoff, { kind: "none" });
+  assert.deepEqual(queue.backoff, { kind: "exponential", baseMs: 5_000, mostMs: 300_000 });
 });
 
 Deno.test("channels take the broker's retention unless they write none themselves", () => {
@@ -267,16 +268,14 @@ Deno.test("a job must outlive its visibility timeout", () => {
   );
 });
 
-Deno.test("backoff and its base are written together or not at all", () => {
-  accepted(load(channels("q: {type: queue, retry: {backoff: none, backoff_base: 1s}}")));
-  const says = (key: string, value: string, missing: string) =>
-    `channels.q.retry.${key} "${value}" stands without ${missing}; write both or neither`;
-  assert.deepEqual(one("q: {type: queue, retry: {backoff: none}}"), [
-    `11:37 ${says("backoff", "none", "backoff_base")}`,
-  ]);
-  assert.deepEqual(one("q: {type: queue, retry: {backoff_base: 1s}}"), [
-    `11:42 ${says("backoff_base", "1s", "backoff")}`,
-  ]);
+Deno.test("backoff and its base each take their default if they stand alone", () => {
+  const backoffOf = (retry: string) =>
+    accepted(load(channels(`q: {type: queue, retry: {${retry}}}`))).channels
+      .find(({ name }) => name === "q").backoff;
+  assert.deepEqual(backoffOf("backoff: none"), { kind: "none" });
+  assert.deepEqual(backoffOf("backoff: none, backoff_base: 1s"), { kind: "none" });
+  assert.deepEqual(backoffOf("backoff: linear"), { kind: "linear", baseMs: 5_000 });
+  assert.deepEqual(backoffOf("backoff_base: 1h"), { kind: "exponential", baseMs: 3_600_000 });
   assert.equal(one("q: {type: queue, retry: {backoff: cubic, backoff_base: 1s}}").length, 1);
 });
 

@@ -17,8 +17,6 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "broker.storage.providers.*.publish_commit_max_records": { publish_commit_interval: "2ms" },
   "broker.share.max_attempts": { dead_letter_channel: "failed" },
   "broker.share.dead_letter_channel": { max_attempts: "1" },
-  "channels.*.retry.backoff": { backoff_base: "1s" },
-  "channels.*.retry.backoff_base": { backoff: "linear" },
   "broker.auth.jwt.cert_file": { key_file: "/x" },
   "broker.auth.jwt.key_file": { cert_file: "/x" },
   "broker.auth.http.body": { dialect: "emqx" },

@@ -12,6 +12,7 @@ const CHANNELS = `events:
 jobs:
   type: queue
   retry:
+    backoff: none
     max_attempts: 2`;
 
 const HOLD = "INSERT INTO held_publishes";

@@ -17,6 +17,8 @@ jobs:
   type: queue
   visibility_timeout: 30s
   retry:
+    backoff: none
+    count_lost_connections: false
     max_attempts: 3`;
 
 const HOUR = { sessionExpiry: 3600 };

@@ -22,7 +22,7 @@ const DAY_MS = 86_400_000;
 /** `tick` makes sweeps come every second. */
 const channels = (period: string) => `log: {type: append, retention_period: ${period}}
 state: {type: latest, retention_period: ${period}}
-jobs: {type: queue, visibility_timeout: 3s, job_expires_after: ${period}}
+jobs: {type: queue, visibility_timeout: 3s, retry: {backoff: none}, job_expires_after: ${period}}
 all: {type: append}
 tick: {type: append, retention_period: 1s}`;
 

@@ -181,6 +181,7 @@ export interface Job {
   /** For what it is called when something is wrong: a stale answer, a PUBACK alone, held at a stop. */
   staleAnswer: boolean;
   heldAtStop: boolean;
+  heldWithOthers: boolean;
   pubackedOnly: boolean;
 }
 

@@ -56,6 +56,8 @@ jobs:
   visibility_timeout: 5s
   retry:
     max_attempts: 2
+    backoff: none
+    count_lost_connections: false
 slow:
   type: queue
   visibility_timeout: 3s
@@ -63,6 +65,7 @@ slow:
     max_attempts: 3
     backoff: linear
     backoff_base: 2s
+    count_lost_connections: false
 `,
 };
 

@@ -58,7 +58,8 @@ export class Working {
     if (attempt > maxAttempts) {
       throw new Broken("5", `${what} is offered as attempt ${attempt} of ${maxAttempts}`);
     }
-    if (attempt <= job.spent || attempt > job.spentAtMost + 1) {
+    // The end of a connection gives the attempts back if it held several jobs.
+    if (attempt <= job.spent - Number(job.heldWithOthers) || attempt > job.spentAtMost + 1) {
       throw new Broken(
         job.heldAtStop ? "15" : "6",
         `${what} is offered as attempt ${attempt}; ${job.spent} to ${job.spentAtMost} are spent`,
@@ -74,6 +75,9 @@ export class Working {
       disputed: false,
       leaving: false,
     };
+    const together = facts.jobs.values().flatMap((jobs) => jobs.values())
+      .filter(({ held }) => held?.connection === connection).toArray();
+    for (const each of together) each.heldWithOthers = together.length > 1;
   }
 
   #job(facts: Facts, queue: string, offset: number, mark: string): Job {
@@ -89,6 +93,7 @@ export class Working {
       availableAt: 0,
       staleAnswer: false,
       heldAtStop: false,
+      heldWithOthers: false,
       pubackedOnly: false,
     }));
   }

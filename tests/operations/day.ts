@@ -30,7 +30,7 @@ jobs:
   type: queue
   filter: jobs/#
   visibility_timeout: 1s
-  retry: {max_attempts: 2}
+  retry: {max_attempts: 2, backoff: none}
 `;
 
 export interface Day extends AsyncDisposable {

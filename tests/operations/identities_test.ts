@@ -8,7 +8,7 @@ import { OperationsHouse, SCRAPE_MS } from "./house.ts";
 const CHANNELS = "log:\n  type: append\n  filter: log/#\n  retention_bytes: 4KiB\n" +
   "state:\n  type: latest\n  filter: st/#\n" +
   "jobs:\n  type: queue\n  filter: jobs/#\n  visibility_timeout: 10s\n" +
-  "  retry: {max_attempts: 2}\n  job_expires_after: 100s\n";
+  "  retry: {max_attempts: 2, backoff: none}\n  job_expires_after: 100s\n";
 
 const TOPICS = ["log/1", "log/2", "st/1", "st/2", "jobs/1", "jobs/2", "free/1", "free/2", "none/1"];
 const JOBS = "$saguin/queue/jobs";

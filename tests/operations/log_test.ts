@@ -86,7 +86,7 @@ Deno.test("a delivery at QoS 0 that is shed is said at debug, with its consumer"
 });
 
 const JOBS = [
-  "jobs: {type: queue, filter: q/#, visibility_timeout: 10s, retry: {max_attempts: 2}}",
+  "jobs: {type: queue, filter: q/#, visibility_timeout: 10s, retry: {max_attempts: 2, backoff: none}}",
   "state: {type: latest, filter: s/#}",
   "log: {type: append, filter: l/#}",
 ].join("\n");

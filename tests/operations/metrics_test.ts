@@ -11,7 +11,7 @@ import { openDatabase } from "../support/database.ts";
 const CHANNELS = "events:\n  type: append\n  filter: ev/{a,b}/#\n" +
   "state:\n  type: latest\n  filter: st/#\n" +
   "jobs:\n  type: queue\n  filter: jobs/#\n  visibility_timeout: 30s\n" +
-  "  retry: {max_attempts: 2}\n";
+  "  retry: {max_attempts: 2, backoff: none}\n";
 
 const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3600 } };
 

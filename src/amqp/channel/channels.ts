@@ -3,7 +3,8 @@ import type { ChannelLink } from "./link.ts";
 import { Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
-import { blameOldestJob } from "../queues/job_queue.ts";
+import type { WorkerExit } from "../../broker/channels/queue/suspicion.ts";
+import { blameJobs } from "../queues/job_queue.ts";
 
 export class AmqpChannels {
   readonly #open = new Map<number, AmqpChannel>();
@@ -83,8 +84,8 @@ export class AmqpChannels {
   }
 
   /** The connection was lost without a close handshake. */
-  lost(): void {
-    blameOldestJob([...this.#open.values()].flatMap(({ deliveries }) => deliveries.unsettled()));
+  lost(exit: WorkerExit): void {
+    blameJobs(this.#open.values().flatMap(({ deliveries }) => deliveries.unsettled()), exit);
     this.end();
   }
 

@@ -283,7 +283,7 @@ export class ChannelMethods {
     if (isRefusal(source)) return this.#fail(method, source);
     const refusal = this.channel.deliveries.getRefusal(method.noAck);
     if (refusal !== undefined) return this.#fail(method, refusal);
-    const item = source.take();
+    const item = source.take(this.channel.link.roundRobin.jobOrder.load);
     if (item instanceof Promise) return item.then((taken) => this.#got(method, source, taken));
     return this.#got(method, source, item);
   }

@@ -102,6 +102,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   #heartbeats: Heartbeats | undefined;
   #pace: PublishPace | undefined;
   #opened = false;
+  #fellSilent = false;
   /** The monotonic time at which connection.open-ok was sent. */
   openedAt = 0;
   /** Set when the connection has closed. Requests that had arrived may still write until it resolves. */
@@ -425,6 +426,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
         silent: () => {
           this.#log("dropped an AMQP connection that missed its heartbeats", "warn");
           this.context.broker.presence?.disconnected(this, "keepalive_timeout");
+          this.#fellSilent = true;
           this.cut();
         },
       });
@@ -527,7 +529,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   #finish(): void {
     this.context.broker.presence?.disconnected(this, "tcp_closed");
     this.#closing.end();
-    this.channels.lost();
+    this.channels.lost(this.#fellSilent ? "cut" : "closed");
     this.lastRequests = this.channels.clear();
     this.outbound.giveBackUnwritten();
     this.host.counters.connections--;

@@ -1,6 +1,8 @@
 import type { QueueChannel } from "../../broker/channels/queue/channel.ts";
 import type { Worker, WorkerState } from "../../broker/channels/queue/worker.ts";
 import { HeldJobs, JobOrder, type LeasedJob } from "../../broker/channels/queue/held_jobs.ts";
+import type { JobLoad } from "../../broker/channels/queue/job_load.ts";
+import type { WorkerExit } from "../../broker/channels/queue/suspicion.ts";
 import { withoutAmqpProperties } from "../../broker/channels/queue/delivery.ts";
 import { restoreJobProperties } from "../crossing/job_properties.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -61,17 +63,11 @@ class AmqpWorker implements Worker {
   waitForRoom(): void {}
 }
 
-/**
- * Marks a lost connection's oldest job as the likely cause, so that only this job counts a failed
- * attempt. Call it before the jobs are requeued.
- */
-export function blameOldestJob(items: Iterable<QueueItem>): void {
-  let oldest: QueueItem["lease"];
+/** Decides what a lost connection costs its jobs. Call it before any of them is requeued. */
+export function blameJobs(items: Iterable<QueueItem>, exit: WorkerExit): void {
   for (const { lease } of items) {
-    if (lease === undefined || !lease.channel.isCurrent(lease.job)) continue;
-    if (oldest === undefined || lease.job.sequence < oldest.job.sequence) oldest = lease;
+    if (lease?.channel.isCurrent(lease.job)) lease.channel.blame(lease.job, exit);
   }
-  oldest?.channel.blame(oldest.job);
 }
 
 /** Shows a `queue` channel to AMQP clients as a durable queue with the same name. */
@@ -173,9 +169,9 @@ export class JobQueue implements ConsumerSource {
     return this.channel.dispatching;
   }
 
-  async take(): Promise<QueueItem | undefined> {
+  async take(load?: JobLoad): Promise<QueueItem | undefined> {
     const { channel } = this;
-    const jobs = new HeldJobs(channel.terms, new JobOrder());
+    const jobs = new HeldJobs(channel.terms, new JobOrder(load));
     const job = await channel.lend(new AmqpWorker(this, jobs, undefined));
     return job && this.item(job);
   }
@@ -192,7 +188,7 @@ export class JobQueue implements ConsumerSource {
 
   /**
    * `failed` means a nack or reject, which uses up an attempt if `requeueCountsAttempt` is on.
-   * After a lost connection, only the oldest job can use up an attempt (see `blameOldestJob`).
+   * After a lost connection, `blameJobs` has decided that.
    */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;

@@ -2,6 +2,7 @@ import type { AmqpMessage } from "../message.ts";
 import type { AmqpRefusal } from "../reply.ts";
 import type { QueuePolicy } from "./arguments.ts";
 import type { JobOrder, LeasedJob } from "../../broker/channels/queue/held_jobs.ts";
+import type { JobLoad } from "../../broker/channels/queue/job_load.ts";
 import type { QueueChannel } from "../../broker/channels/queue/channel.ts";
 
 /**
@@ -40,8 +41,11 @@ export interface ConsumerSource {
   deliverOne?(): boolean;
   /** Makes a job queue look for jobs. Returns undefined if no search is needed. */
   offerJobs?(): Promise<void> | undefined;
-  /** Takes the next message for a basic.get. Returns undefined if none is ready. */
-  take(): QueueItem | undefined | Promise<QueueItem | undefined>;
+  /**
+   * Takes the next message for a basic.get. Returns undefined if none is ready.
+   * @param load the jobs that the connection holds
+   */
+  take(load?: JobLoad): QueueItem | undefined | Promise<QueueItem | undefined>;
   acknowledged(item: QueueItem): void;
   discarded(item: QueueItem): void;
   /** Returns messages to their original positions. `failed` means a nack or reject. */

@@ -12,10 +12,11 @@ import { type SessionRegistry, shrinkOffline } from "./registry.ts";
 import type { Session } from "../session/session.ts";
 import { liveQueues } from "../broadcast/live_queue.ts";
 import { sessionRecord } from "../session/session_record.ts";
-import { oldestJob } from "../channels/queue/held_jobs.ts";
+import type { WorkerExit } from "../channels/queue/suspicion.ts";
 
 export type DisconnectCause =
-  | { readonly kind: "lost" }
+  /** `isCut` is true if the broker gave the connection up, as after a missed Keep Alive. */
+  | { readonly kind: "lost"; readonly isCut?: boolean }
   /**
    * `expiry` is set if the packet changed the Session Expiry Interval. `will` is true if the Will
    * must be published, because the reason code was not 0x00 (MQTT-3.1.2-10).
@@ -81,7 +82,7 @@ export class Disconnects {
   }
 
   async #leave(session: Session, how: DisconnectCause): Promise<void> {
-    this.detach(session, how.kind === "lost");
+    this.detach(session, how.kind === "clean" ? "left" : how.isCut ? "cut" : "closed");
     const { wills } = this.deps;
     if (how.kind === "clean" && how.expiry !== undefined && session.durable) {
       session.lifetime.expiry = this.limit.grantedExpiry(how.expiry);
@@ -131,23 +132,13 @@ export class Disconnects {
     );
   }
 
-  /** `lost` is true if the connection ended without a DISCONNECT while the broker was running. */
-  detach(session: Session, lost = false): void {
-    if (lost) this.#blameOldestJob(session);
+  /** @param exit `left` unless the connection ended without a DISCONNECT while the broker was running */
+  detach(session: Session, exit: WorkerExit = "left"): void {
+    for (const queue of this.deps.queueChannels) queue.blameJobsOf(session, exit);
     if (session.will.armed !== undefined) this.deps.wills.replaced.ended(session.will.armed);
-    session.detach(lost);
+    session.detach(exit !== "left");
     liveQueues.of(session)?.clear();
     for (const queue of this.deps.queueChannels) queue.connectionEnded(session);
-  }
-
-  /**
-   * Marks the worker's oldest unfinished job as the likely cause of its lost connection. The
-   * delivery of that job may then count as a failed attempt.
-   */
-  #blameOldestJob(session: Session): void {
-    const queues = this.deps.queueChannels;
-    const oldest = oldestJob(queues.map((queue) => queue.oldestJobOf(session)));
-    if (oldest !== undefined) queues.find((queue) => queue.isCurrent(oldest))?.blame(oldest);
   }
 
   waitWill(session: Session, delayMs: number): void {

@@ -160,15 +160,6 @@ function checkQueue(queue: Block, findings: Findings): void {
       "could finish; write a longer one";
     findings.add(expires.place, expires.path, says, expires.text);
   }
-  const retry = queue.blocks.get("retry");
-  const backoff = retry?.settings.get("backoff");
-  const base = retry?.settings.get("backoff_base");
-  const alone = backoff ?? base;
-  if (alone === undefined || (backoff !== undefined && base !== undefined)) return;
-  const missing = backoff === undefined ? "backoff" : "backoff_base";
-  if (retry?.refused(missing)) return;
-  const says = `stands without ${missing}; write both or neither`;
-  findings.add(alone.place, alone.path, says, alone.text);
 }
 
 function checkGroupDeadLetters(settings: Settings, findings: Findings): void {

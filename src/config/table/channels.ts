@@ -8,6 +8,12 @@ const APPEND = ["append"] as const;
 const LATEST = ["latest"] as const;
 const QUEUE = ["queue"] as const;
 
+/**
+ * Five attempts then last 75 seconds. Without the ceiling, a file that only raises `max_attempts`
+ * would let a job wait for months.
+ */
+export const DEFAULT_BACKOFF = { kind: "exponential", baseMs: 5_000, mostMs: 300_000 } as const;
+
 const KEEP = "keep everything";
 export const DEFAULT_PERIOD = sameAs("broker.storage.default_retention_period", writeDuration);
 const DEFAULT_BYTES = sameAs("broker.storage.default_retention_bytes", writeSize);
@@ -69,9 +75,8 @@ export const CHANNEL_KEYS = [
     path: "channels.*.deliver_expired",
     kind: flag,
     default: "false",
-    only: ["append", "latest"],
-    doc: "Whether subscribers also get the messages whose Message Expiry Interval has passed, as " +
-      "an archive may need. Shared subscriptions go by `broker.share.deliver_expired`.",
+    doc: "Whether subscribers and workers also get the messages whose Message Expiry Interval " +
+      "has passed, as an archive may need. Shared subscriptions go by `broker.share.deliver_expired`.",
   },
   {
     path: "channels.*.retention_period",
@@ -139,26 +144,27 @@ export const CHANNEL_KEYS = [
   {
     path: "channels.*.retry.count_lost_connections",
     kind: flag,
-    default: "false",
-    doc: "Whether a worker that loses its connection without a clean close uses up an attempt of " +
-      "its oldest job. Set it if your client library sends the PUBACK only after the work. " +
-      "Otherwise a job that crashes such a worker is retried for ever.",
+    default: "true",
+    doc: "Whether a lost connection can [cost a job an attempt](workers.md#retries) before the " +
+      "worker has sent the job's PUBACK. With `false`, a job that crashes such a worker is " +
+      "retried for ever.",
   },
   {
     path: "channels.*.retry.backoff",
     field: false,
     kind: word("a backoff", "none", "linear", "exponential"),
-    default: { says: "none" },
+    default: { says: "exponential" },
     doc: "How the delay before a failed job's next attempt grows. The first delay is " +
       "`backoff_base`. After each further failure, `linear` adds `backoff_base`, and " +
-      "`exponential` doubles the delay. Set it together with `backoff_base`.",
+      "`exponential` doubles the delay. If neither key is written, it grows to " +
+      `${DEFAULT_BACKOFF.mostMs / 60_000} minutes at most.`,
   },
   {
     path: "channels.*.retry.backoff_base",
     field: false,
     kind: seconds(),
-    doc: "The delay before a job is delivered again after its first failure. Set it together " +
-      "with `backoff`.",
+    default: { says: `${DEFAULT_BACKOFF.baseMs / 1_000}s` },
+    doc: "The delay before a job is delivered again after its first failure.",
   },
   {
     path: "channels.*.dlq_retention_period",

@@ -2,6 +2,7 @@
  * Finds what this broker's bridges report of it: its problems, and those warnings of its page that mean lost
  * data or jobs that nobody does. It needs no page, never waits, and visits no sessions.
  */
+import { DEAD_LETTERS } from "../../broker/channels/queue/new_dead_letters.ts";
 import { SUBSCRIBER_LOSS } from "../../broker/drops/subscriber_losses.ts";
 import type { GatewayFinding } from "../../broker/peers/gateways/health_format.ts";
 import {
@@ -44,8 +45,9 @@ export class OwnFindings {
     const distinct = new Map([...ofProblems, ...this.#warnings()].map((each) => [`${each}`, each]));
     const kinds = [...Map.groupBy(distinct.values(), ([kind]) => kind).values()];
     const findings = [...kinds.map(([first]) => first), ...kinds.flatMap((same) => same.slice(1))];
-    // Dropped messages give a gateway the state `warnings`, and not `problems`.
-    return { problems: problems.filter(({ kind }) => kind !== SUBSCRIBER_LOSS).length, findings };
+    // Dropped messages and dead letters give a gateway the state `warnings`, and not `problems`.
+    const grave = problems.filter(({ kind }) => kind !== SUBSCRIBER_LOSS && kind !== DEAD_LETTERS);
+    return { problems: grave.length, findings };
   }
 
   /** A client chooses the name of an AMQP queue, and often puts its id there, so none is sent. */
@@ -55,7 +57,7 @@ export class OwnFindings {
     yield* this.#unattended(sources.amqp);
     for (const channel of channels) {
       if (channel.kind === "queue" && channel.unresolved.count() > 0) {
-        yield ["dead_letters", channel.name];
+        yield [DEAD_LETTERS, channel.name];
       }
     }
     const counts = lossCounts(

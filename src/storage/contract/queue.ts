@@ -6,7 +6,17 @@ import type { RecordStore } from "./record_store.ts";
 
 export type Backoff =
   | { readonly kind: "none" }
-  | { readonly kind: "linear" | "exponential"; readonly baseMs: number };
+  | { readonly kind: "linear" | "exponential"; readonly baseMs: number; readonly mostMs?: number };
+
+/** What speaks for a job crashing its workers. Like a lease, it is kept in memory only. */
+export interface JobSuspicion {
+  /** The number of connections that ended while they held the job. */
+  readonly losses: number;
+  /** How many of those held no other job, and were cut before its PUBACK. */
+  readonly cuts: number;
+  /** The most jobs that a connection may hold while it has this one, which counts too. */
+  readonly mostJobs: number;
+}
 
 /** Identifies one delivery of a job to a worker. Leases are kept in memory only. */
 export interface Lease {
@@ -27,6 +37,7 @@ export interface Offer extends Lease {
    * rejecting it.
    */
   readonly redelivered?: boolean;
+  readonly suspicion?: JobSuspicion;
 }
 
 export interface Job extends StoredRecord {
@@ -99,16 +110,20 @@ export interface QueueStore extends RecordStore {
    * unavailable until it is dead-lettered or discarded.
    *
    * @param options.spend true to count this delivery as an attempt, if it was not counted yet
+   * @param options.refund true to take the attempt back, if `lease` has counted it
    * @param options.gapFrom the start of the retry delay, in monotonic milliseconds
    * @param options.redelivered true to mark the job's next offer as redelivered
+   * @param options.suspicion is handed to the job's next offer
    */
   release(
     lease: Lease,
     options: {
       readonly spend: boolean;
+      readonly refund?: boolean;
       readonly at: Nanoseconds;
       readonly gapFrom: number;
       readonly redelivered?: boolean;
+      readonly suspicion?: JobSuspicion;
     },
   ): Promise<"available" | "spent" | "stale">;
   /**

@@ -10,7 +10,7 @@ import type {
   QueueStore,
 } from "../contract.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "../record.ts";
-import { ReturnedJobs } from "./returned_jobs.ts";
+import { type ReturnedJob, ReturnedJobs } from "./returned_jobs.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import type { JobRows } from "./rows.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
@@ -223,12 +223,11 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     if (this.#out.has(offset)) return undefined;
     this.#reads.fresh.touch(offset);
     const { attempts } = job;
-    let redelivered = false;
+    let returned: ReturnedJob | undefined;
     if (this.#returned.has(offset)) {
-      const ready = this.#returned.lowestReady(now);
-      if (ready === undefined || ready.offset !== offset) return undefined;
+      returned = this.#returned.lowestReady(now);
+      if (returned === undefined || returned.offset !== offset) return undefined;
       this.#returned.remove(offset);
-      redelivered = ready.redelivered === true;
     }
     if (attempts >= this.#maxAttempts || this.#isSkipped?.(job.message)) return undefined;
     const epoch = ++this.#epoch;
@@ -240,7 +239,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       writing: undefined,
     });
     const offer = { offset, epoch, message: job.message, attempt: attempts + 1 };
-    return redelivered ? { ...offer, redelivered } : offer;
+    if (returned === undefined) return offer;
+    const { redelivered, suspicion } = returned;
+    return { ...offer, ...redelivered && { redelivered }, ...suspicion && { suspicion } };
   }
 
   lease(lease: Lease, at: Nanoseconds): Promise<boolean> {
@@ -287,7 +288,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       if (out === undefined) return "stale";
       if (out.state === "spent") return "spent";
       const counts = options.spend && out.state === "delivering";
-      const attempts = out.attempts + (counts ? 1 : 0);
+      const refunds = options.refund === true && out.state === "leased";
+      const attempts = out.attempts + Number(counts) - Number(refunds);
       if (attempts >= this.#maxAttempts) {
         out.state = "spent";
         out.attempts = attempts;
@@ -297,16 +299,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       const { offset } = lease;
       const giveBack = () => {
         this.#end(offset);
-        this.#giveBack(offset, options.gapFrom + this.#gap(attempts), options.redelivered);
+        const { gapFrom, redelivered, suspicion } = options;
+        this.#giveBack({ offset, readyAt: gapFrom + this.#gap(attempts), redelivered, suspicion });
       };
-      if (!counts) giveBack();
-      else {
-        await this.#write(
-          out,
-          () => this.rows.recordAttempt(offset, attempts, options.at),
-          giveBack,
-        );
-      }
+      const at = attempts === 0 ? 0n : options.at;
+      if (!counts && !refunds) giveBack();
+      else await this.#write(out, () => this.rows.recordAttempt(offset, attempts, at), giveBack);
       return "available";
     });
   }
@@ -401,9 +399,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
           if (!nobodys) return;
           // A scan may have skipped the job during the failed write, so make it visible again.
           this.#forget(offset);
-          if (returned !== undefined) {
-            this.#giveBack(offset, returned.readyAt, returned.redelivered);
-          }
+          if (returned !== undefined) this.#giveBack(returned);
         },
       );
     });
@@ -467,8 +463,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     this.#available?.();
   }
 
-  #giveBack(offset: Offset, readyAt: number, redelivered: boolean | undefined): void {
-    const givenUp = this.#returned.add({ offset, readyAt, redelivered });
+  #giveBack(job: ReturnedJob): void {
+    const givenUp = this.#returned.add(job);
     if (givenUp !== undefined) this.#forget(givenUp.offset);
     this.#available?.();
   }
@@ -482,7 +478,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       case "linear":
         return this.#backoff.baseMs * attempts;
       case "exponential":
-        return this.#backoff.baseMs * 2 ** (attempts - 1);
+        return Math.min(
+          this.#backoff.baseMs * 2 ** (attempts - 1),
+          this.#backoff.mostMs ?? Infinity,
+        );
     }
   }
 }

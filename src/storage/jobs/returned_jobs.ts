@@ -1,4 +1,5 @@
 import { Heap } from "../../platform/collections/heap.ts";
+import type { JobSuspicion } from "../contract.ts";
 import type { Offset } from "../record.ts";
 
 /**
@@ -8,7 +9,7 @@ import type { Offset } from "../record.ts";
  */
 export const MOST_RETURNED_JOBS = 65_536;
 
-interface ReturnedJob {
+export interface ReturnedJob {
   readonly offset: Offset;
   /** The earliest time at which the job may be delivered again, in monotonic milliseconds. */
   readonly readyAt: number;
@@ -17,6 +18,7 @@ interface ReturnedJob {
    * it.
    */
   readonly redelivered?: boolean;
+  readonly suspicion?: JobSuspicion;
 }
 
 interface ReturnedJobSlot extends ReturnedJob {

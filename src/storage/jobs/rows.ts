@@ -38,7 +38,7 @@ export interface JobRows extends RecordStore {
   worst(max: number): Promise<readonly JobSketch[]>;
   /**
    * Stores a job's number of delivery attempts, and `at` as its last delivery time. If the job has
-   * no first delivery time yet, `at` is stored as that too.
+   * no first delivery time yet, `at` is stored as that too. With no attempts, `at` is 0n and clears both.
    */
   recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void>;
   /** Returns false if the job did not exist. */

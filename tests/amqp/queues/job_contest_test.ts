@@ -18,7 +18,7 @@ jobs:
   type: queue
   filter: plant/jobs/#
   visibility_timeout: 1h
-  retry: {max_attempts: 1000}
+  retry: {max_attempts: 1000, backoff: none}
 `;
 /** How long a worker waits for another job before it settles what it holds. */
 const PATIENCE_MS = 30;

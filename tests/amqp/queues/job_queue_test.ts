@@ -13,11 +13,11 @@ jobs:
   type: queue
   filter: plant/jobs/#
   visibility_timeout: 30s
-  retry: {max_attempts: 3}
+  retry: {backoff: none, max_attempts: 3}
 one:
   type: queue
   filter: plant/one
-  retry: {max_attempts: 3}
+  retry: {backoff: none, max_attempts: 3}
 `;
 
 async function put(house: AmqpHouse, count: number): Promise<void> {
@@ -152,7 +152,7 @@ Deno.test("MQTT workers and AMQP consumers compete, and no job has two holders",
 
 Deno.test("nack and reject count an attempt, with requeue too; recover counts none", async () => {
   await using house = await AmqpHouse.open({
-    channels: JOBS.replace("3}", "3, backoff: linear, backoff_base: 5s}"),
+    channels: JOBS.replace("none", "linear, backoff_base: 5s"),
   });
   await put(house, 1);
   using client = await house.client();
@@ -262,21 +262,48 @@ Deno.test("the default exchange enqueues where the filter names one topic, else 
   );
 });
 
-Deno.test("D14.31 a lost AMQP connection costs its oldest job an attempt, and a close costs none", async () => {
-  await using house = await AmqpHouse.open({
-    channels: JOBS.replace("3}", "1, count_lost_connections: true}"),
-  });
-  await put(house, 3);
-  for (const end of ["close", "cut"] as const) {
+Deno.test("D14.31 an AMQP close costs no job an attempt", async () => {
+  await using house = await AmqpHouse.open({ channels: JOBS.replace("3}", "1}") });
+  await put(house, 1);
+  for (let round = 0; round < 5; round++) {
     const client = await consuming(house, 0);
-    await client.deliveries(3);
-    await client[end]();
+    await client.deliveries(1);
+    await client.close();
     await house.connections(0);
   }
-  await until("the dead letter", () => depth(house) === 2);
-  using other = await house.client();
-  assert.deepEqual(await other.drain("jobs"), ["job 2", "job 3"]);
+  assert.equal(depth(house), 1);
 });
+
+for (const way of ["basic.consume", "basic.get"]) {
+  Deno.test(`D14.31 only the job that crashes a worker on ${way} uses up its attempts`, async () => {
+    await using house = await AmqpHouse.open({ channels: JOBS.replace("3}", "1}") });
+    await put(house, 3);
+    const queue = house.house.broker.routes.channel("jobs");
+    const done: string[] = [];
+    for (let crashes = 0; depth(house) > 0; crashes++) {
+      assert.ok(crashes < 5, "the job goes on crashing its workers");
+      const client = way === "basic.get" ? await house.client() : await consuming(house, 0);
+      const held: Received[] = [];
+      while (depth(house) > 0) {
+        if (way === "basic.get") {
+          for (let job; (job = await client.get("jobs")).name === "get-ok";) held.push(job);
+        } else {
+          await until("a job", () => queue.inFlight > 0 && queue.dispatching === undefined);
+          held.push(...await client.deliveries(queue.inFlight));
+        }
+        if (held.some((job) => text(job) === "job 2")) break;
+        const left = depth(house) - held.length;
+        done.push(...held.map(text));
+        for (const job of held.splice(0)) await client.send(amqp.ack(1, job.delivery));
+        await until("the acknowledgements", () => depth(house) === left);
+      }
+      await client.cut();
+      await house.connections(0);
+      await queue.settled();
+    }
+    assert.deepEqual([done, queue.moves.moved], [["job 1", "job 3"], 1]);
+  });
+}
 
 Deno.test("the properties and typed headers of an AMQP job survive a restart", async () => {
   await using house = await AmqpHouse.open({ channels: JOBS });

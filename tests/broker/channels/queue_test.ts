@@ -720,8 +720,17 @@ Deno.test("a job with a worker expires on hand-back, this attempt counted", asyn
   assert.equal(rig.queue.statistics.returned, 0);
 });
 
-Deno.test("the publisher's own expiry neither withholds nor ends a job", async () => {
+Deno.test("D14.35 a job whose publisher's expiry has passed is not offered, even before a sweep", async () => {
   const rig = await QueueRig.open();
+  const properties = { messageExpiry: 1 };
+  rig.publish("a", { properties, timestamp: rig.time.wall() - 1_000_000_000n });
+  rig.publish("b", { properties });
+  assert.deepEqual(offered(await rig.servedWorker("w")), ["b"]);
+  assert.deepEqual((await rig.deadLetters()).map(({ message }) => text(message.payload)), ["a"]);
+});
+
+Deno.test("with deliver_expired, the publisher's own expiry neither withholds nor ends a job", async () => {
+  const rig = await QueueRig.open({ deliverExpired: true });
   rig.publish("a", { properties: { messageExpiry: 1 } });
   await rig.time.pass(5_000);
   await rig.queue.sweep(rig.time.wall());

@@ -73,6 +73,22 @@ export function queueScript(subject: Subject): void {
     assert.equal(await shown(queue, 3), "a#1");
   });
 
+  Deno.test(`${name}: D14.31 a refund takes back only an attempt that this delivery has counted`, async () => {
+    await using opened = await subject.open();
+    const queue = await enqueue(opened.provider, "a");
+    const deliver = async (isCounted: boolean, refund: boolean) => {
+      const offer = await take(queue);
+      if (isCounted) await queue.lease(offer, AT);
+      await queue.release(offer, { spend: false, refund, at: AT, gapFrom: -Infinity });
+      const [{ attempts, firstDelivered, lastDelivered }] = await queue.read(0, 1, 1);
+      return [attempts, firstDelivered, lastDelivered];
+    };
+    assert.deepEqual(await deliver(true, true), [0, 0n, 0n]);
+    assert.deepEqual(await deliver(true, false), [1, AT, AT]);
+    assert.deepEqual(await deliver(false, true), [1, AT, AT]);
+    assert.deepEqual(await deliver(true, true), [1, AT, AT]);
+  });
+
   Deno.test(`${name}: D14.14 an answer before the PUBACK resolves, or counts its attempt once`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");

@@ -22,6 +22,7 @@ jobs:
     max_attempts: 3
     backoff: linear
     backoff_base: 10s
+    count_lost_connections: false
 once:
   type: queue
   filter: once/+

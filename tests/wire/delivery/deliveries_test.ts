@@ -234,15 +234,17 @@ rules(
       client.close();
     },
 
-    "a job past its publisher's expiry is offered all the same": async (house) => {
+    "D14.35 a job past its publisher's expiry reaches only the readers of dead letters": async (
+      house,
+    ) => {
       using writer = await house.client({ clientId: "d4.11w" });
+      using reader = await readerOn(house, "d4.11d", "jobs/__dlq/d4.11");
       await published(writer, "jobs/d4.11", "p", { properties: { messageExpiry: 5 } });
       await house.time.leap(10_000);
       using worker = await readerOn(house, "d4.11k", "$saguin/queue/jobs");
-      await house.time.pass(200);
-      const offer = await taken(worker, "jobs/d4.11");
-      assert.equal(offer.properties.messageExpiry, undefined);
-      assert.equal(property(offer, "saguin-expires").length, 1);
+      const letter = await taken(reader, "jobs/__dlq/d4.11");
+      assert.deepEqual(property(letter, "saguin-dlq-reason"), ["expired"]);
+      await nothingMore(worker);
     },
   },
 );

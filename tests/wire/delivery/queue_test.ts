@@ -23,6 +23,7 @@ jobs:
   visibility_timeout: 30s
   retry:
     max_attempts: 2
+    backoff: none
 once:
   type: queue
   filter: once/+

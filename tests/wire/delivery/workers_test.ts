@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { durable, left, nothingMore, published, taken } from "../../support/clients.ts";
 import { gets, member, written } from "../../support/groups.ts";
 import { House, overBoth, property, text } from "../../support/house.ts";
-import { until } from "../../support/wait.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
 
 type Job = Received<"publish">;
@@ -11,8 +10,8 @@ type Job = Received<"publish">;
 const QUEUES = {
   snapshots: true,
   channels: `
-jobs: {type: queue, visibility_timeout: 10s, retry: {max_attempts: 2, count_lost_connections: true}}
-simple: {type: queue, visibility_timeout: 10s, done_on: puback}`,
+jobs: {type: queue, visibility_timeout: 10s, retry: {max_attempts: 2, backoff: none}}
+simple: {type: queue, visibility_timeout: 10s, done_on: puback, retry: {backoff: none}}`,
 };
 
 async function askFor(client: WireClient, prefetch: string, code = 1): Promise<void> {
@@ -103,22 +102,6 @@ Deno.test("D14.30 progress in one queue keeps the prefetched jobs of another", a
     await pass(house, 1_000);
     assert.equal(history(await taken(worker)), "c 2");
   }
-});
-
-overBoth("D14.31 a crash costs only the oldest job an attempt", QUEUES, async (house) => {
-  await written(house, "jobs/x", "poison", "good");
-  const rounds = [["good 1", "poison 1"], ["good 1 true", "poison 2 true"]];
-  for (const expected of rounds) {
-    using worker = await house.client({ keepAlive: 0 });
-    await askFor(worker, "2");
-    const jobs = [await worker.expectPublish(), await worker.expectPublish()];
-    assert.deepEqual(jobs.map(history).sort(), expected);
-    worker.close();
-    await until("the jobs to return", () => house.broker.routes.channel("jobs").inFlight === 0);
-    await house.broker.routes.channel("jobs").settled();
-  }
-  using reader = await member(house, "reader", "jobs/__dlq/#");
-  await gets(reader, "poison");
 });
 
 Deno.test("with done_on: puback, the PUBACK finishes a job", async () => {

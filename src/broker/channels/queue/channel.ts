@@ -26,6 +26,8 @@ import { TurnoverMap } from "../../../platform/collections/turnover_map.ts";
 import { RETRY_MS } from "../../../platform/async/retry.ts";
 import { LeasedJob, type LeaseTerms } from "./held_jobs.ts";
 import { JobDispatch } from "./dispatch.ts";
+import { mostJobsWith } from "./job_load.ts";
+import { blameOf, type WorkerExit } from "./suspicion.ts";
 
 /**
  * The delay in ms before a job's delivery attempt is written to PostgreSQL. Most jobs finish within
@@ -44,11 +46,10 @@ export interface JobPolicy {
    * enough.
    */
   readonly doneOn?: "answer" | "puback";
-  /**
-   * If true, a lost worker connection counts as a failed delivery attempt. Only the worker's oldest
-   * unfinished job is affected.
-   */
+  /** If true, a lost connection can cost a job an attempt even before the job's PUBACK. */
   readonly countLostConnections?: boolean;
+  /** If true, the publisher's Message Expiry Interval does not end a job. */
+  readonly deliverExpired?: boolean;
 }
 
 /**
@@ -96,6 +97,7 @@ export class QueueChannel implements WorkerEvents {
       timers: context.timers,
       timeoutMs: policy.visibilityTimeoutMs,
       timedOut: (held) => this.#timedOut(held),
+      admitted: (worker) => this.#arrive(worker),
     };
     this.#dispatch = new JobDispatch({
       store,
@@ -140,6 +142,7 @@ export class QueueChannel implements WorkerEvents {
   // -------------------------------------------------------------------------------------- workers
 
   recorded(offset: Offset, message: BorrowedMessage): void {
+    this.moves.added(offset, message, this.#workers.someIdle);
     if (!this.#workers.someIdle) return;
     if (this.provider.kind !== "memory") this.store.stored(offset, message);
     this.#dispatch.wake();
@@ -172,15 +175,20 @@ export class QueueChannel implements WorkerEvents {
     if (worker.jobs.size === 0) this.#workers.forget(worker);
   }
 
-  oldestJobOf(session: Session): LeasedJob | undefined {
+  /** Call it for every queue before `connectionEnded`, while the connection still holds all its jobs. */
+  blameJobsOf(session: Session, exit: WorkerExit): void {
     const worker = this.#workers.get(session);
     // The broker itself closes the connection of a dismissed worker, so no job is to blame.
-    return worker?.dismissed === undefined ? worker?.jobs.oldest : undefined;
+    if (worker === undefined || worker.dismissed !== undefined) return;
+    for (const held of worker.jobs) this.blame(held, exit);
   }
 
-  /** Marks a job as the likely cause of a worker's lost connection. */
-  blame(held: LeasedJob): void {
-    if (this.policy.countLostConnections && !this.#dispatch.stopped) held.blamed = true;
+  /** Decides what the end of its worker's connection costs a job. */
+  blame(held: LeasedJob, exit: WorkerExit): void {
+    const { acknowledged, offer, worker } = held;
+    const isLoss = exit !== "left" && this.policy.countLostConnections;
+    if (this.#dispatch.stopped || !acknowledged && !isLoss) return;
+    held.blame = blameOf(worker.jobs.load.size, exit === "cut" && !acknowledged, offer.suspicion);
   }
 
   connectionEnded(session: Session): void {
@@ -188,9 +196,6 @@ export class QueueChannel implements WorkerEvents {
     if (worker === undefined) return;
     this.#workers.put(worker, "away");
     worker.disconnected();
-    // The worker has begun its oldest job if it sent the PUBACK. Later jobs may only have waited.
-    const { oldest } = worker.jobs;
-    if (oldest?.acknowledged) oldest.blamed = true;
     for (const held of [...worker.jobs]) {
       this.#endDelivery(held);
       this.#outcomes.track(this.#outcomes.giveBack(held, "connection"));
@@ -215,16 +220,20 @@ export class QueueChannel implements WorkerEvents {
    * @throws StorageFailure
    */
   async lend(worker: Worker): Promise<LeasedJob | undefined> {
-    while (!this.#dispatch.stopped) {
+    const { load } = worker.jobs;
+    while (!this.#dispatch.stopped && load.admits(worker)) {
       const offer = await this.store.offer(this.context.clock.monotonic());
       if (offer === undefined) return undefined;
-      if (!this.moves.isOverdue(offer.message)) {
+      if (this.moves.isTooLate(offer)) {
+        if (await this.moves.moveOffered(offer)) continue;
+        await this.#dispatch.putBack(offer, this.context.clock.monotonic() + RETRY_MS);
+      } else if (load.admits(worker, mostJobsWith(offer))) {
         const held = this.#lease(offer, worker);
         this.#delivered(held);
         return held;
-      }
-      if (!await this.moves.moveOffered(offer)) {
-        await this.#dispatch.putBack(offer, this.context.clock.monotonic() + RETRY_MS);
+      } else {
+        await this.#dispatch.putBack(offer, -Infinity);
+        return undefined;
       }
     }
     return undefined;
@@ -265,6 +274,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   #delivered(held: LeasedJob): void {
+    this.#workers.endReservations();
     this.highestDelivered = Math.max(this.highestDelivered, held.offer.offset);
     this.#outcomes.step("offered a job", held);
   }

@@ -7,14 +7,17 @@ import {
   withoutStep,
 } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import type { Job, Lease, QueueStore } from "../../../storage/contract.ts";
-import type { Message, Offset } from "../../../storage/record.ts";
+import type { Job, Lease, Offer, QueueStore } from "../../../storage/contract.ts";
+import type { BorrowedMessage, Message, Offset } from "../../../storage/record.ts";
 import { deadLetterTopic } from "../../../topics/dead_letter.ts";
 import type { Context } from "../../context.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import { retryLater } from "../../../platform/async/retry.ts";
 import { DIED_AT } from "../../../storage/jobs/death_time.ts";
+import { isExpired } from "../../session/delivery.ts";
+import { JobExpiries } from "./job_expiries.ts";
+import { DEATH_REASON, NewDeadLetters } from "./new_dead_letters.ts";
 
 type DeadLetterReason = "attempts_exhausted" | "expired";
 
@@ -39,7 +42,7 @@ export function deadLetter(job: Job, { queue, filter, reason, at }: JobFailure):
     ["saguin-dlq-channel", queue],
     ["saguin-dlq-offset", String(job.offset)],
     ["saguin-dlq-attempts", String(job.attempts)],
-    ["saguin-dlq-reason", reason],
+    [DEATH_REASON, reason],
     [DIED_AT, rfc3339(at)],
   ];
   if (job.firstDelivered !== 0n) {
@@ -73,6 +76,7 @@ interface DeadLetterPolicy {
   /** The age in ms at which a job expires, or undefined if jobs never expire. */
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
+  readonly deliverExpired?: boolean;
 }
 
 /**
@@ -86,6 +90,11 @@ export class DeadLetterMoves {
    * was processing them are not counted.
    */
   expiredWaiting = 0;
+  readonly recent: NewDeadLetters;
+  /** Undefined if the publisher's expiry does not end a job. */
+  readonly #expiries: JobExpiries | undefined;
+  /** The newest job that is known to have found no idle worker. Only jobs with an expiry move it. */
+  #unserved: Offset;
   #sweep: Promise<number> | undefined;
   /** The move of the jobs that a start has left. */
   #backlog: Promise<unknown> | undefined;
@@ -102,7 +111,22 @@ export class DeadLetterMoves {
     private readonly into: AppendChannel,
     private readonly policy: DeadLetterPolicy,
     private readonly context: Context,
-  ) {}
+  ) {
+    this.recent = new NewDeadLetters(store.channel, into.store, !policy.deliverExpired, context);
+    this.#unserved = store.next() - 1;
+    this.#expiries = policy.deliverExpired ? undefined : new JobExpiries({
+      store,
+      move: async (jobs) => void await this.#moveWaiting(jobs),
+      failed: (error) => this.#failed(undefined, error),
+    }, context);
+  }
+
+  /** Notes a new job. */
+  added(offset: Offset, message: BorrowedMessage, hasIdleWorker: boolean): void {
+    if (message.properties.messageExpiry === undefined) return;
+    if (!hasIdleWorker) this.#unserved = offset;
+    this.#expiries?.add(offset, message);
+  }
 
   /** Returns 0n if jobs never expire. */
   #cutoff(now: Nanoseconds): Nanoseconds {
@@ -110,8 +134,20 @@ export class DeadLetterMoves {
     return jobExpiresAfterMs === undefined ? 0n : now - fromMilliseconds(jobExpiresAfterMs);
   }
 
-  /** A job without a receipt time never expires. */
-  isOverdue({ timestamp }: Message): boolean {
+  /** Like `isOverdue`, but lets a job that is only for now reach a worker that was waiting for it. */
+  isTooLate({ offset, message }: Offer): boolean {
+    return this.isOverdue(message, offset > this.#unserved);
+  }
+
+  /** True if the publisher's expiry or `job_expires_after` has passed. */
+  isOverdue(message: Message, atOnce = false): boolean {
+    if (this.#isTooOld(message)) return true;
+    if (message.properties.messageExpiry === undefined || this.policy.deliverExpired) return false;
+    return isExpired(message, this.context.clock.wall(), atOnce);
+  }
+
+  /** A job without a receipt time is never too old. */
+  #isTooOld({ timestamp }: Message): boolean {
     if (this.policy.jobExpiresAfterMs === undefined || timestamp === 0n) return false;
     return ageOf(timestamp, this.context.clock.wall()) >
       fromMilliseconds(this.policy.jobExpiresAfterMs);
@@ -158,6 +194,7 @@ export class DeadLetterMoves {
     if (record === undefined) return false;
     this.moved++;
     if (reason === "expired") this.expired++;
+    this.recent.add(record);
     const report = () => this.into.recorded(record.offset, record.message);
     // A power cut would bring the job back, and its dead letter would be delivered again.
     const { flushes } = this.into.provider;
@@ -214,11 +251,11 @@ export class DeadLetterMoves {
   /** Moves the jobs that a start has left. Newer jobs wait for that only if they need the room. */
   moveBacklog(): void {
     const { store, context: { clock }, policy: { jobExpiresAfterMs = Infinity } } = this;
-    const isOverdue = (message: Message) => this.isOverdue(message);
-    store.skip(isOverdue);
+    const isTooOld = (message: Message) => this.#isTooOld(message);
+    store.skip(isTooOld);
     store.expectRoom(true);
     this.#backlog = withoutStep(clock, async () => {
-      if (jobExpiresAfterMs <= SHORT_LIFE_MS) store.skip(isOverdue, await this.#endOfExpired());
+      if (jobExpiresAfterMs <= SHORT_LIFE_MS) store.skip(isTooOld, await this.#endOfExpired());
       await this.sweep(clock.wall());
     }).catch((error) => this.#failed(undefined, error)).finally(() => {
       store.skip();
@@ -232,7 +269,7 @@ export class DeadLetterMoves {
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
       const [job] = await this.store.read(middle, 1, 1);
-      if (job !== undefined && this.isOverdue(job.message)) low = job.offset + 1;
+      if (job !== undefined && this.#isTooOld(job.message)) low = job.offset + 1;
       else high = middle;
     }
     return low;
@@ -241,6 +278,7 @@ export class DeadLetterMoves {
   /** Ends a sweep after its current batch. The next start moves the rest. */
   async stop(): Promise<void> {
     this.#stopped = true;
+    await this.#expiries?.stop();
     await this.#backlog;
   }
 
@@ -250,20 +288,7 @@ export class DeadLetterMoves {
     try {
       while (!isEnough?.(total) && !this.#stopped) {
         const jobs = await this.store.overdue(cutoff, SWEEP_JOBS);
-        const outcomes = await Promise.allSettled(
-          jobs.map(async (job) => {
-            const spent = job.attempts >= this.policy.maxAttempts;
-            const reason = spent ? "attempts_exhausted" : "expired";
-            const moved = await this.#move(job, undefined, reason);
-            if (moved && !spent) this.expiredWaiting++;
-            return moved;
-          }),
-        );
-        let moved = 0;
-        for (const outcome of outcomes) {
-          if (outcome.status === "rejected") throw outcome.reason;
-          if (outcome.value) moved++;
-        }
+        const moved = await this.#moveWaiting(jobs);
         total += moved;
         // If no job of a page was moved, workers have taken them meanwhile.
         if (jobs.length < SWEEP_JOBS || moved === 0) break;
@@ -272,5 +297,23 @@ export class DeadLetterMoves {
       this.#failed(undefined, error);
     }
     return total;
+  }
+
+  /** Returns how many were moved. */
+  async #moveWaiting(jobs: readonly Job[]): Promise<number> {
+    const outcomes = await Promise.allSettled(
+      jobs.map(async (job) => {
+        const spent = job.attempts >= this.policy.maxAttempts;
+        const moved = await this.#move(job, undefined, spent ? "attempts_exhausted" : "expired");
+        if (moved && !spent) this.expiredWaiting++;
+        return moved;
+      }),
+    );
+    let moved = 0;
+    for (const outcome of outcomes) {
+      if (outcome.status === "rejected") throw outcome.reason;
+      if (outcome.value) moved++;
+    }
+    return moved;
   }
 }

@@ -4,6 +4,7 @@ import type { Offer, QueueStore } from "../../../storage/contract.ts";
 import { recordSize } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
+import { mostJobsWith } from "./job_load.ts";
 import { QueueWorker, type Worker, type Workers } from "./worker.ts";
 
 interface DispatchOwner {
@@ -100,7 +101,7 @@ export class JobDispatch {
     const { moves, store, workers } = this.owner;
     const now = this.context.clock.monotonic();
     for (let offer: Offer | undefined = first; offer; offer = store.offerBuffered(now)) {
-      if (moves.isOverdue(offer.message)) return await this.#moveOverdue(offer);
+      if (moves.isTooLate(offer)) return await this.#moveOverdue(offer);
       if (!this.#handOver(offer)) return await this.putBack(offer, -Infinity);
       // An AMQP channel's prefetch is shared with other queues, which must get their turn.
       if (!(workers.next() instanceof QueueWorker)) return;
@@ -115,17 +116,20 @@ export class JobDispatch {
 
   /** No delivery attempt is counted. */
   async putBack(offer: Offer, gapFrom: number): Promise<void> {
-    const { redelivered } = offer;
-    await this.owner.store.release(offer, { spend: false, at: 0n, gapFrom, redelivered });
+    const { redelivered, suspicion } = offer;
+    const untouched = { spend: false, at: 0n, gapFrom, redelivered, suspicion };
+    await this.owner.store.release(offer, untouched);
   }
 
   /** Returns false if no worker can take it now. */
   #handOver(offer: Offer): boolean {
     const { workers } = this.owner;
     const bytes = recordSize(offer.message);
+    const most = mostJobsWith(offer);
     for (let worker = workers.next(); worker !== undefined; worker = workers.next()) {
-      if (worker.fits(bytes)) return this.owner.send(offer, worker, bytes);
-      workers.block(worker, bytes);
+      if (!worker.jobs.load.admits(worker, most)) workers.reserve(worker, most);
+      else if (worker.fits(bytes)) return this.owner.send(offer, worker, bytes);
+      else workers.block(worker, bytes);
     }
     return false;
   }

@@ -1,6 +1,8 @@
 import type { Clock } from "../../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
 import type { Offer } from "../../../storage/contract.ts";
+import { JobLoad } from "./job_load.ts";
+import type { Blame } from "./suspicion.ts";
 import type { Worker } from "./worker.ts";
 
 /**
@@ -15,15 +17,11 @@ interface JobBatch {
   answeredAt: number;
 }
 
-let leasesMade = 0;
-
 /**
  * The lease begins when the job is sent. It ends when the worker responds, the visibility timeout
  * runs out, or the connection closes.
  */
 export class LeasedJob {
-  /** The order in which jobs were assigned to workers, across all queues. */
-  readonly sequence = ++leasesMade;
   acknowledged = false;
   /**
    * True if this delivery of the job counts as an attempt, but the attempt is not written to
@@ -32,11 +30,8 @@ export class LeasedJob {
   uncounted = false;
   /** The timer that writes this attempt to storage. Undefined if the write is not delayed. */
   counting: Timer | undefined;
-  /**
-   * True if this delivery counts as a failed attempt when the job returns to the queue because its
-   * worker's connection has ended.
-   */
-  blamed = false;
+  /** Set if the worker's connection has ended, and this job may have been the cause. */
+  blame: Blame | undefined;
   /** True while a transaction commits the job's acknowledgement. The job cannot time out then. */
   pinned = false;
   /** The time at which the visibility timeout began. It is Infinity until then. */
@@ -77,19 +72,13 @@ export class LeasedJob {
   ) {}
 }
 
-export function oldestJob(jobs: Iterable<LeasedJob | undefined>): LeasedJob | undefined {
-  let oldest: LeasedJob | undefined;
-  for (const job of jobs) {
-    if (job !== undefined && job.sequence < (oldest?.sequence ?? Infinity)) oldest = job;
-  }
-  return oldest;
-}
-
 export interface LeaseTerms {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly timeoutMs: number;
   timedOut(job: LeasedJob): void;
+  /** Called when a worker that waited for its connection's `JobLoad` may take a job again. */
+  admitted(worker: Worker): void;
 }
 
 /**
@@ -108,6 +97,8 @@ export class JobOrder {
   #first: LeasedJob | undefined;
   #last: LeasedJob | undefined;
   #batch: JobBatch | undefined;
+
+  constructor(readonly load = new JobLoad()) {}
 
   add(job: LeasedJob): void {
     job.batch = this.#batch ??= { answeredAt: -Infinity };
@@ -161,7 +152,11 @@ export class HeldJobs {
    */
   #timer: Timer | undefined;
 
-  constructor(private readonly terms: LeaseTerms, private readonly order: JobOrder) {}
+  readonly load: JobLoad;
+
+  constructor(readonly terms: LeaseTerms, private readonly order: JobOrder) {
+    this.load = order.load;
+  }
 
   *[Symbol.iterator](): Iterator<LeasedJob> {
     for (let job = this.oldest; job !== undefined; job = job.newer) yield job;
@@ -170,6 +165,7 @@ export class HeldJobs {
   add(job: LeasedJob): void {
     job.prefetched = job.worker.prefetches;
     this.order.add(job);
+    this.load.add(job.offer);
     job.older = this.#newest;
     if (this.#newest === undefined) this.oldest = job;
     else this.#newest.newer = job;
@@ -185,7 +181,9 @@ export class HeldJobs {
     else newer.older = older;
     this.order.remove(job);
     job.older = job.newer = undefined;
-    if (--this.size > 0) return;
+    this.size--;
+    this.load.remove(job.offer);
+    if (this.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
   }

@@ -101,7 +101,7 @@ export class JobOutcomes {
 
   async giveBack(held: LeasedJob, loss: LeaseEnd): Promise<void> {
     const { offer } = held;
-    const spend = loss !== "connection" || held.blamed;
+    const spend = loss !== "connection" || held.blame?.costsAttempt === true;
     if (this.moves.isOverdue(offer.message)) {
       const attempt = spend ? offer.attempt : undefined;
       if (await this.moves.moveHeld(offer, "expired", attempt)) return;
@@ -123,12 +123,16 @@ export class JobOutcomes {
     // The backoff starts when the worker returned the job, or otherwise when it was offered.
     const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
     const redelivered = loss === "connection";
+    const refund = held.blame?.costsAttempt === false;
+    // A worker that returns a job has survived it.
+    const suspicion = loss === "return" ? undefined : held.blame?.suspicion ?? offer.suspicion;
+    const next = { at: clock.wall(), redelivered, suspicion };
     try {
-      return await this.store.release(offer, { spend, at: clock.wall(), gapFrom, redelivered });
+      return await this.store.release(offer, { ...next, spend, refund, gapFrom });
     } catch (error) {
       this.report("cannot count an attempt of a job that came back", offer.offset, error);
       const later = clock.monotonic() + RETRY_MS;
-      return await this.store.release(offer, { spend: false, at: 0n, gapFrom: later, redelivered });
+      return await this.store.release(offer, { ...next, spend: false, gapFrom: later });
     }
   }
 

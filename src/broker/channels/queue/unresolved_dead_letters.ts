@@ -1,4 +1,4 @@
-import type { Clock } from "../../../platform/time/clock.ts";
+import type { Clock, Nanoseconds } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { Pace } from "../../../platform/async/pace.ts";
 import { Serial } from "../../../platform/async/serial.ts";
@@ -6,6 +6,7 @@ import { type QueueStore, StorageFailure } from "../../../storage/contract.ts";
 import { type MessageRecordRow } from "../../../storage/notes/rows.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { jobTopic } from "../../../topics/dead_letter.ts";
+import { EXPIRES_HEADER } from "../../session/delivery.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
 import { type OffsetRanges, unite } from "../../../storage/logs/offset_ranges.ts";
@@ -25,6 +26,14 @@ type OffsetRange = readonly [from: Offset, end: Offset];
 interface DeadLetterSource {
   readonly store: QueueStore;
   recorded(offset: Offset, message: BorrowedMessage): void;
+}
+
+/** The publisher's expiry begins again. One of 0 is left out, or the job would die at once. */
+function renewed(job: Message, timestamp: Nanoseconds): Message {
+  const { messageExpiry, ...properties } = job.properties;
+  if (messageExpiry !== 0) return { ...job, timestamp };
+  const headers = job.headers.filter(([name]) => name !== EXPIRES_HEADER);
+  return { ...job, timestamp, properties, headers };
 }
 
 /**
@@ -155,7 +164,7 @@ export class UnresolvedDeadLetters {
     const timestamp = this.clock.wall();
     const whole = deadLetters.filter(({ message }) => message.topic !== ERASED_TOPIC);
     const jobs = whole.map(({ message }): MessageRecordRow => (
-      { kind: "enqueue", store, message: { ...this.jobOf(message), timestamp }, offset: 0 }
+      { kind: "enqueue", store, message: renewed(this.jobOf(message), timestamp), offset: 0 }
     ));
     try {
       await this.#store(

@@ -84,7 +84,7 @@ const jobOrders = new WeakMap<Session, JobOrder>();
  * - `away`: offline, unsubscribed or not allowed to consume. Any state changes to `away` when the
  *   connection ends.
  * - `idle`: waiting for a job. The worker may have other jobs, if its prefetch allows more.
- * - `busy`: the worker has as many jobs as its prefetch allows.
+ * - `busy`: the worker has as many jobs as its prefetch or its connection's `JobLoad` allows.
  * - `blocked`: its connection has no capacity for the next job.
  */
 export class QueueWorker implements DeliverySource, Worker {
@@ -233,6 +233,8 @@ export class Workers {
    * of these workers had to wait for a slot.
    */
   readonly #unblocked = new Set<QueueWorker>();
+  /** The workers whose connections take no other job, so that they can take a suspected one. */
+  readonly #reserved = new Set<Worker>();
 
   get(session: Session): QueueWorker | undefined {
     return this.#bySession.get(session);
@@ -269,12 +271,31 @@ export class Workers {
     worker.state = state;
     worker.needed = 0;
     if (state === "idle") this.#idle.add(worker);
+    else if (state !== "busy" || worker.full) this.#release(worker);
+  }
+
+  /** The worker is served again when its connection holds fewer than `most` jobs. */
+  reserve(worker: Worker, most: number): void {
+    this.put(worker, "busy");
+    this.#reserved.add(worker);
+    worker.jobs.load.reserve(worker, most);
+  }
+
+  /** Called when the job for which connections were reserved has found a worker. */
+  endReservations(): void {
+    if (this.#reserved.size === 0) return;
+    for (const worker of this.#reserved) this.#release(worker);
+  }
+
+  #release(worker: Worker): void {
+    if (this.#reserved.size > 0 && this.#reserved.delete(worker)) worker.jobs.load.release(worker);
   }
 
   /**
    * Called when this queue has no job to send, so that the sessions' other queues get the slots.
    */
   endTurns(): void {
+    if (this.someIdle) this.endReservations();
     if (this.#unblocked.size === 0) return;
     for (const worker of this.#unblocked) worker.endTurn();
     this.#unblocked.clear();
@@ -294,7 +315,10 @@ export class Workers {
   #mayServe(worker: Worker): boolean {
     if (!worker.live) this.put(worker, "away");
     else if (worker.full) this.put(worker, "busy");
-    else if (!worker.hasRoom) this.block(worker, worker.needed);
+    else if (!worker.jobs.load.admits(worker)) {
+      this.put(worker, "busy");
+      worker.jobs.load.wait(worker);
+    } else if (!worker.hasRoom) this.block(worker, worker.needed);
     else return true;
     return false;
   }

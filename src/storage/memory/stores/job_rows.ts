@@ -132,7 +132,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
   recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void> {
     const job = this.#jobs.get(offset);
     if (job !== undefined) {
-      const firstDelivered = job.firstDelivered === 0n ? at : job.firstDelivered;
+      const firstDelivered = job.firstDelivered === 0n || attempts === 0 ? at : job.firstDelivered;
       this.#jobs.replace({ ...job, attempts, firstDelivered, lastDelivered: at });
       this.ages.changed(offset);
     }

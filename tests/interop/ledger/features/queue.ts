@@ -44,7 +44,7 @@ export const queue: Feature = {
     run.set("channels.jobs", {
       type: "queue",
       visibility_timeout: "2s",
-      retry: { max_attempts: 3, count_lost_connections: true },
+      retry: { max_attempts: 3, backoff: "none" },
     });
   },
   async start(run) {
