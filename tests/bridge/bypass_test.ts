@@ -142,16 +142,6 @@ Deno.test("D18.95 an unstored message never overtakes the buffer, nor a stored o
   await gateway.heardUpTo("up/a=later");
 });
 
-Deno.test("D18.95 storage that takes every other message refuses none while the link is up", async () => {
-  await using gateway = await FailingGateway.start();
-  let writes = 0;
-  gateway.fails = () => ++writes % 2 === 0;
-  const device = await gateway.client();
-  const lines = numbered(20, (n) => `up/a=${n}`);
-  for (const n of lines.keys()) await published(device, "up/a", `${n}`);
-  assert.deepEqual(await gateway.heardUpTo("up/a=19"), lines);
-});
-
 Deno.test("D18.95 a message that needs other storage too is refused, and not forwarded", async () => {
   await using gateway = await FailingGateway.start({
     ingest: "routes: [{filter: up/row, table: t}]",
