@@ -1,6 +1,6 @@
 /** A topic keeps its order when a reload or a restart gives it to a channel. */
 import assert from "node:assert/strict";
-import { left, nothingBeforeMarker, subscribed, takenAll } from "../support/clients.ts";
+import { left, nothingBeforeMarker, published, subscribed, takenAll } from "../support/clients.ts";
 import { text } from "../support/house.ts";
 import { InProcessServer, type Sent } from "../support/server.ts";
 import { WireClient } from "../support/wire.ts";
@@ -84,7 +84,10 @@ for (const kind of KINDS) {
       await subscribed(valve, filter);
       await publish(server, OLD);
       await change(server, "reload", `${ELSEWHERE}\naudit: {${kind}, filter: garden/#}`);
-      await publish(server, ["close"]);
+      // At QoS 0 it needs no room in the window. The second publish is answered after it is stored.
+      using writer = await WireClient.connected(server.port);
+      await published(writer, VALVE, "close", { qos: 0 });
+      await published(writer, "other/topic", "stored");
       await gets(server, valve, [...OLD, "close"]);
     });
   }

@@ -83,7 +83,8 @@ export class ExpiryLosses {
         const page = await store.readMatching(from, selecting, PAGE_RECORDS, PAGE_BYTES);
         from = page.belowFloor ? page.floor : page.next;
         for (const { offset, message } of page.belowFloor ? [] : page.records) {
-          if (offset >= end || inRanges(done, offset) || isExpired(message, clock.wall())) continue;
+          if (offset >= end || inRanges(done, offset)) continue;
+          if (!channel.deliversExpired && isExpired(message, clock.wall())) continue;
           if ((session.grant(message)?.qos ?? 0) > 0) found++;
         }
       }
