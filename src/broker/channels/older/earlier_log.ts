@@ -29,6 +29,11 @@ export class EarlierLog {
     this.#clearFrom = channel.store.next();
   }
 
+  /** True once the whole log is known to have no such record. */
+  get isClear(): boolean {
+    return this.#clearFrom <= this.channel.store.floor();
+  }
+
   get isSearching(): boolean {
     return this.#isSearching;
   }

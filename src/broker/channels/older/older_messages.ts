@@ -121,9 +121,11 @@ export class OlderMessages {
       } else if (other.kind === "append") {
         const searched = (error?: unknown) => {
           if (error !== undefined) this.#failed(other, error);
+          this.#logs = this.#logs.filter((log) => !log.isClear);
           this.#wake();
         };
-        this.#logs = [...this.#logs, new EarlierLog(other, filters, searched)];
+        const log = new EarlierLog(other, filters, searched);
+        if (!log.isClear) this.#logs = [...this.#logs, log];
       }
     }
   }
@@ -177,6 +179,8 @@ export class OlderMessages {
 
   /** Returns true if the channel must send the session nothing yet. Its parked sources are woken later. */
   holdsBack(session: Session): boolean {
+    const isPlain = this.#publishedEarly === undefined && this.#logs.length === 0;
+    if (isPlain && !this.#queues.has(session)) return false;
     const { outbox } = session;
     const isHeld = this.#holds(session, outbox, (log) => log.consumer(session)?.unsent);
     if (isHeld) outbox.wakeAfter(this, () => this.holdsBack(session));
@@ -197,10 +201,11 @@ export class OlderMessages {
     this.#queues.delete(reader);
     const isHeld = this.#publishedEarly !== undefined ||
       this.#logs.some((log) => log.mayHaveFrom(unsentIn(log.channel) ?? Infinity));
-    const isUnknown = this.#publishedEarly !== undefined ||
-      this.#logs.some((log) => log.isSearching);
-    if (isHeld && isUnknown) this.#waiting.add(waiter);
-    return isHeld;
+    if (!isHeld) return false;
+    if (this.#publishedEarly !== undefined || this.#logs.some((log) => log.isSearching)) {
+      this.#waiting.add(waiter);
+    }
+    return true;
   }
 
   #wake(): void {
