@@ -19,7 +19,6 @@ broker:
         address: 127.0.0.1:9883
   storage:
     default: disk
-    default_retention_period: 7d
     default_retention_bytes: 256MiB
     providers:
       disk:

@@ -48,7 +48,8 @@ export interface SavedDevice {
 
 export interface SavedRetention {
   readonly table: string;
-  readonly retention_period: string;
+  /** Null if none is written. */
+  readonly retention_period: string | null;
 }
 
 export interface SavedTable extends SavedRetention {

@@ -165,13 +165,14 @@ export function inHeadline(value: number | null | undefined, decimals?: number):
 /** How long a channel, a table or a rollup keeps its data. */
 export interface Retention {
   readonly period_ms: number | null;
-  /** For example `keeps rows for 7d (default retention_period)`. */
+  /** For example `keeps rows for 30d (default retention_period)`. */
   readonly says: string;
 }
 
-/** Shortens the words of a retention for a cell, to `7d (default)`. */
+/** Shortens the words of a retention for a cell, to `30d (default)`. */
 export function keptFor(retention: Retention | null): string {
-  return retention?.says.replace(/^keeps .*? (for|with) /, "").replace(/ \(\w+\)/g, "")
+  return retention?.says.replace(/^keeps .*? (for |with |(?=until ))/, "")
+    .replace("their room", "room").replace(/ \((no )?\w+\)/g, "")
     .replace(/\(default \w+\)/g, "(default)") ?? "no time limit";
 }
 

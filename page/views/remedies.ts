@@ -40,6 +40,7 @@ export function remedyOf({ kind, subject }: ProblemName): Remedy {
     former_channel: ["channels"],
     delayed_deletion: placeOfData(subject),
     early_deletion: placeOfData(subject),
+    room_needed: placeOfData(subject),
     former_bridge: ["bridges"],
     missing_channel_rule: ["refused"],
     restart_needed: ["overview"],

@@ -26,7 +26,7 @@ import { savedValues } from "./saved_values.ts";
 const UNTIL_RESTART = "goes on storing until the broker restarts";
 
 function changeRetention({ table, retention_period }: SavedRetention): void {
-  let period = retention_period;
+  let period = retention_period ?? "";
   showEditForm(`Change the retention of ${table}`, () => ({
     fields: [
       textField("retention_period", "Keep rows for", period, (text) => period = text),
@@ -90,7 +90,8 @@ function removeRoutes({ table, filters }: SavedTable): void {
 
 function retentionLine(subject: Content, kept: SavedRetention): Content {
   const { table, retention_period: period } = kept;
-  const howLong = period === "none" ? "of any age" : `for ${period}`;
+  const written = period === "none" ? "of any age" : `for ${period}`;
+  const howLong = period === null ? "until their room is needed" : written;
   return entryLine(
     `retention ${table}`,
     [subject, ` rows ${howLong}`],

@@ -17,6 +17,7 @@ import type { BridgeConfiguration } from "./resolve/bridges.ts";
 import type { PlausibleValues } from "./resolve/plausible.ts";
 import type { SecretValues } from "../platform/text/secret_values.ts";
 import type { NamedFiles } from "./named_files.ts";
+import type { YieldLimits } from "./unwritten_period.ts";
 import type { ValueEntry } from "../topics/descriptions.ts";
 
 export type { Address, Place };
@@ -197,7 +198,7 @@ export interface IngestRoute {
   readonly waitMs?: number;
 }
 
-export interface IngestTableConfiguration extends IngestTable {
+export interface IngestTableConfiguration extends IngestTable, YieldLimits {
   readonly retentionPeriodMs: number | undefined;
 }
 
@@ -271,13 +272,13 @@ type ChannelBase<Type extends string> = Fields<"channels.*", Type> & {
   readonly place: Place;
 };
 
-export interface AppendChannelConfiguration extends ChannelBase<"append"> {
+export interface AppendChannelConfiguration extends ChannelBase<"append">, YieldLimits {
   readonly type: "append";
   /** The name of the queue whose dead letters this channel holds, if any. */
   readonly deadLetterOf: string | undefined;
 }
 
-interface LatestChannelConfiguration extends ChannelBase<"latest"> {
+interface LatestChannelConfiguration extends ChannelBase<"latest">, YieldLimits {
   readonly type: "latest";
 }
 

@@ -1,6 +1,7 @@
 /** Says how long each channel, table and rollup keeps its data, and whether that is a default. */
 import { DEAD_LETTER_SUFFIX } from "../topics/dead_letter.ts";
 import { type Block, routesByTable, routesIn, type Settings } from "./settings.ts";
+import { tableYieldOf, yieldOf } from "./unwritten_period.ts";
 import { writeDuration, writeSize } from "./values/units.ts";
 
 export interface StatedRetention {
@@ -10,11 +11,13 @@ export interface StatedRetention {
   readonly key: string;
   /** Undefined if nothing leaves because of its age. */
   readonly periodMs: number | undefined;
+  /** True if no period is written at all, so that old data goes when its room is needed. */
+  readonly yields: boolean;
   /** True if the period is not written at the channel, table or rollup itself. */
   readonly isDefault: boolean;
   /** The size above which an `append` channel deletes its oldest records. */
   readonly bytes: number | undefined;
-  /** All of that in words, such as `keeps rows for 7d (default retention_period)`. */
+  /** All of that in words, such as `keeps rows for 30d (default retention_period)`. */
   readonly says: string;
 }
 
@@ -31,7 +34,12 @@ export function retentionsOf(settings: Settings): StatedRetention[] {
   }
   for (const [name, own] of routesByTable(routesIn(settings))) {
     const route = own.find((each) => each.settings.get("retention_period")?.written) ?? own[0];
-    stated.push(retention("table", name, "rows", route));
+    const table = retention("table", name, "rows", route);
+    const { yieldAboveBytes: bytes } = tableYieldOf(route, settings);
+    const size = bytes
+      ? `, or the table exceeds ${writeSize(bytes)} (default_retention_bytes)`
+      : "";
+    stated.push({ ...table, says: table.says + size });
     for (const rollup of own.flatMap((each) => each.list("rollups"))) {
       stated.push(retention("rollup", rollup.text("table")!, "rows", rollup));
     }
@@ -63,8 +71,10 @@ function retention(
   const periodMs = block.number(key);
   const bytesKey = key.replace(/period$/, "bytes");
   const bytes = bytesKey === key ? undefined : block.number(bytesKey);
-  const period = periodMs === undefined ? "with no time limit" : `for ${writeDuration(periodMs)}`;
+  const yields = bytesKey !== key && yieldOf(block, key).yieldAfterMs !== undefined;
+  const limit = periodMs === undefined ? "with no time limit" : `for ${writeDuration(periodMs)}`;
+  const period = yields ? `until their room is needed (no ${key})` : `${limit} ${source(key)}`;
   const size = bytes === undefined ? "" : `, up to ${writeSize(bytes)} ${source(bytesKey)}`;
-  const says = `keeps ${things} ${period} ${source(key)}${size}`;
-  return { kind, name, key, periodMs, isDefault: !isWritten(key), bytes, says };
+  const says = `keeps ${things} ${period}${size}`;
+  return { kind, name, key, periodMs, yields, isDefault: !isWritten(key), bytes, says };
 }

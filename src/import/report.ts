@@ -1,6 +1,6 @@
 /** Counts what becomes of a file's lines, and tells the user. */
 import type { IngestTableConfiguration } from "../config/configuration.ts";
-import { writeDuration } from "../config/values/units.ts";
+import { writeDuration, writeSize } from "../config/values/units.ts";
 import { cited, type FileReading, type ImportRemark } from "./reading.ts";
 import type { ImportedRow } from "./repeats.ts";
 
@@ -142,8 +142,13 @@ export class ImportReport {
     );
     const lost = this.#expired === 0 ? "" : `: ${this.#expired} of the imported rows are older` +
       (rollups.length === 0 ? ", and no rollup keeps their figures" : "");
+    const { yieldAboveBytes: bytes } = table;
+    const size = bytes === undefined ? "" : `, or it exceeds ${writeSize(bytes)}`;
     return [
-      `Table ${table.name} keeps ${keeps(table.retentionPeriodMs, "rows")}${lost}.`,
+      table.yieldAfterMs === undefined
+        ? `Table ${table.name} keeps ${keeps(table.retentionPeriodMs, "rows")}${lost}.`
+        : `Table ${table.name} keeps rows until their room is needed${size}. ` +
+          "To keep them all, write retention_period: none.",
       ...rollups.map(({ name, every, values, retentionPeriodMs }) =>
         `Rollup ${name} keeps ${
           keeps(retentionPeriodMs, `${every} figures of ${values.join(", ")}`)

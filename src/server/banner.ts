@@ -125,8 +125,9 @@ function deletions(all: readonly StatedRetention[]): string {
   const when = [
     ...range.length > 0 ? [`after ${range.map(writeDuration).join(" to ")}`] : [],
     ...all.some(({ bytes }) => bytes !== undefined) ? ["at a size limit"] : [],
+    ...all.some(({ yields }) => yields) ? ["when its room is needed"] : [],
   ].join(" or ");
-  const limited = all.filter(({ periodMs, bytes }) => (periodMs ?? bytes) !== undefined).length;
+  const limited = all.filter(({ periodMs, bytes, yields }) => periodMs || bytes || yields).length;
   if (limited === 0) return "data is kept with no time limit";
   return `${limited} ${limited === 1 ? "deletes" : "delete"} old data ${when}`;
 }

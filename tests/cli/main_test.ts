@@ -90,10 +90,10 @@ ingest:
   );
   assert.deepEqual(stdout.match(/(?<=^retention: ).*/gm), [
     "channel a keeps records for 7d (retention_period), up to 256MiB (default retention_bytes)",
-    "channel l keeps values for 7d (default retention_period); a stop loses them",
+    "channel l keeps values until their room is needed (no retention_period); a stop loses them",
     "channel q keeps unfinished jobs with no time limit (default job_expires_after)",
     "channel q__dlq keeps dead letters for 2d (dlq_retention_period), up to 256MiB (default dlq_retention_bytes)",
-    "table plain keeps rows for 7d (default retention_period)",
+    "table plain keeps rows until their room is needed (no retention_period), or the table exceeds 256MiB (default_retention_bytes)",
     "table both keeps rows with no time limit (retention_period)",
     "rollup hours keeps rows for 400d (retention_period)",
     "rollup days keeps rows with no time limit (default retention_period)",

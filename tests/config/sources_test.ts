@@ -34,14 +34,17 @@ function database(...what) {
 
 const refusal = (...what) => given(...what).findings ?? "accepted";
 
-Deno.test("a file with only channels gets loopback listeners, a database beside it, 7d and 256MiB", () => {
+Deno.test("a file with only channels gets loopback listeners, a database beside it, no period and 256MiB", () => {
   const text = "channels: {log: {type: append}}";
   assert.equal(addresses(text), "127.0.0.1:1883||127.0.0.1:9883");
   assert.equal(database(text), "/etc/saguin/saguin-data/saguin.db");
   const [provider] = accepted(given(text)).storage.providers.values();
   assert.equal(provider.pageSize, 512);
   const [log] = accepted(given(text)).channels;
-  assert.deepEqual([log.retentionPeriodMs, log.retentionBytes], [604_800_000, 2 ** 28]);
+  assert.deepEqual(
+    [log.retentionPeriodMs, log.yieldAfterMs, log.retentionBytes],
+    [undefined, 604_800_000, 2 ** 28],
+  );
   assert.equal(database(undefined), `${Deno.cwd()}/saguin-data/saguin.db`);
 });
 
@@ -176,7 +179,7 @@ Deno.test("__ variables reach named sections, items of lists and lists", () => {
   }));
   assert.deepEqual(channels.map((it) => [it.name, it.retentionPeriodMs]), [
     ["Hall-1", 5_400_000],
-    ["new", 604_800_000],
+    ["new", undefined],
   ]);
   assert.deepEqual(mqtt.listeners.map(({ address }) => address.port), [1, 3, 4]);
   assert.deepEqual(mqtt.listeners[0].address.trustedProxies, ["10.0.0.0/8"]);

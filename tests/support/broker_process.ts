@@ -47,6 +47,8 @@ export interface BrokerOptions {
   /** Further keys below `broker.mqtt:`, not indented. */
   readonly mqtt?: string;
   /** The value of `broker.storage.delay_deletions`. */
+  /** The default retention in `broker.storage`, which is otherwise `none`. */
+  readonly retention?: string;
   readonly delayDeletions?: boolean;
   /** Further keys of the default provider, one `key: value` a line. */
   readonly providerKeys?: string;
@@ -77,8 +79,10 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
     ...config.mqtt === undefined ? [] : [indented(config.mqtt, 4)],
     "  storage:",
     "    default: store",
-    "    default_retention_period: none",
-    "    default_retention_bytes: none",
+    indented(
+      config.retention ?? "default_retention_period: none\ndefault_retention_bytes: none",
+      4,
+    ),
     ...config.delayDeletions === undefined ? [] : [`    delay_deletions: ${config.delayDeletions}`],
     "    providers:",
     "      store:",

@@ -2,7 +2,7 @@ import { Tail } from "../../broker/tail.ts";
 import type { AppliedLimits } from "../../broker/deletions/applied_limits.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
 import { isExpired } from "../../broker/session/delivery.ts";
-import { DEFAULT_KEEP_MS } from "../../config/resolve/bridges.ts";
+import { YIELD_AFTER_MS } from "../../config/unwritten_period.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
 import { type AppendStore, type Provider, StorageFailure } from "../../storage/contract.ts";
 import { rangesOf } from "../../storage/logs/offset_ranges.ts";
@@ -89,7 +89,14 @@ export class KeptSource implements BridgeSource {
     }, lane);
     buffer.readers.push(reader);
     rule.closers.push(() => reader.close());
-    return new KeptSource(rule, buffer, provider, store, tail, reader, lane);
+    const source = new KeptSource(rule, buffer, provider, store, tail, reader, lane);
+    const { bufferTrims } = buffer.limits;
+    const trim = (periodMs: number, below: Offset) => source.#trimByAge(periodMs, below);
+    bufferTrims.set(store.channel, trim);
+    rule.closers.push(() => {
+      if (bufferTrims.get(store.channel) === trim) bufferTrims.delete(store.channel);
+    });
+    return source;
   }
 
   get lag(): number {
@@ -231,21 +238,20 @@ export class KeptSource implements BridgeSource {
     }
     const { keep } = rule.settings;
     if (rule.deps.stopped || keep === undefined || store.floor() === store.next()) return;
-    const { retentionBytes, retentionPeriodMs } = this.buffer.limits.inBuffer(keep);
+    const { retentionBytes } = this.buffer.limits.inBuffer(keep);
     const bytes = keep.store === store.channel ? retentionBytes : undefined;
     if (keep.written) return void await this.#trim(0n, bytes);
-    if (retentionPeriodMs !== undefined) await this.#trimByAge();
     await this.#trim(0n, bytes);
   }
 
-  async #trimByAge(): Promise<void> {
+  async #trimByAge(periodMs: number, below: Offset): Promise<void> {
     const { store, rule: { deps: { context } } } = this;
     const now = context.clock.wall();
     const undated = new UndatedRetention(this.provider, context);
-    const kept = await undated.firstKept(store, now, DEFAULT_KEEP_MS);
+    const kept = Math.min(below, await undated.firstKept(store, now, periodMs));
     // A cutoff from before a step back of the clock would delete everything.
     if (context.clock.wall() < now) return;
-    await this.#trim(now - fromMilliseconds(DEFAULT_KEEP_MS), undefined, kept);
+    await this.#trim(now - fromMilliseconds(periodMs), undefined, kept);
   }
 
   async #trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<void> {
@@ -258,7 +264,7 @@ export class KeptSource implements BridgeSource {
       if (!(error instanceof StorageFailure)) throw error;
     });
     // The clock may have been stepped back during that read.
-    if (before > 0n && clock.wall() < before + fromMilliseconds(DEFAULT_KEEP_MS)) return;
+    if (before > 0n && clock.wall() < before + fromMilliseconds(YIELD_AFTER_MS)) return;
     if (!this.rule.deps.stopped) await store.trim(before, maxBytes, below);
   }
 

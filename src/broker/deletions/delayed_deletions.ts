@@ -224,6 +224,9 @@ export class DelayedDeletions {
    */
   outcomeOf(topic: string): string | undefined {
     const [kind, subject] = topic.split("/");
+    if (kind === "room_needed") {
+      return `no longer reports that old data of ${subject} is deleted for its room, which may go on`;
+    }
     if (kind === "early_deletion") {
       return `no longer reports the early deletion from ${subject}. What was deleted stays deleted`;
     }

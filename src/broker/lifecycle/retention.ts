@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Configuration } from "../../config/configuration.ts";
 import { withoutStep } from "../../platform/time/clock.ts";
+import type { Offset } from "../../storage/record.ts";
 import { AppliedLimits } from "../deletions/applied_limits.ts";
 import type { ClaimedRetained } from "../publishing/claimed_retained.ts";
 import { Sweeps, type SweptParts } from "./sweeps.ts";
@@ -51,6 +52,10 @@ export class Retention {
 
   sweepNow(): void {
     void withoutStep(this.deps.context.clock, () => this.#sweeps.ageSweep());
+  }
+
+  trimOnce(channel: string, periodMs: number, below: Offset): Promise<void> {
+    return this.#sweeps.trimOnce(channel, periodMs, below);
   }
 
   stop(): void {

@@ -116,7 +116,7 @@ export function keysAsJson({ settings }: Block): SavedKeys {
 export function listOfSaved(written: Settings, inForce: Settings) {
   const retention = (block: Block) => ({
     table: block.text("table"),
-    retention_period: block.settings.get("retention_period")!.text,
+    retention_period: block.settings.get("retention_period")?.text ?? null,
   });
   const kept = new Set(routesIn(written).map((route) => route.text("table")));
   const values = savedEntries(written, "values").map(keysAsJson);

@@ -120,5 +120,6 @@ export function tablesByName<T extends Pick<IngestTable, "name">>(
 /** Returns a table that keeps all its rows and figures. */
 export function withoutRetention(table: IngestTable) {
   const rollups = table.rollups?.map((rollup) => ({ ...rollup, retentionPeriodMs: undefined }));
-  return { ...table, retentionPeriodMs: undefined, rollups };
+  const noYield = { yieldAfterMs: undefined, yieldAboveBytes: undefined };
+  return { ...table, retentionPeriodMs: undefined, ...noYield, rollups };
 }

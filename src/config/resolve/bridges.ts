@@ -11,12 +11,8 @@ import {
   webhookPeer,
 } from "./webhooks.ts";
 
-/**
- * The default size limit and age limit of the buffer that holds a bridge's outgoing messages while
- * it is disconnected.
- */
+/** The default size of the buffer that holds a bridge's outgoing messages while it is disconnected. */
 const DEFAULT_KEEP_BYTES = 16 * 1024 * 1024;
-export const DEFAULT_KEEP_MS = 7 * 24 * 3_600_000;
 
 export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly name: string;

@@ -190,7 +190,7 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.keep",
     field: false,
     kind: keep,
-    default: { says: "16MiB and 7 days, for QoS 1, QoS 2, retained messages and Sparkplug" },
+    default: { says: "16MiB, for QoS 1, QoS 2, retained messages and Sparkplug" },
     doc: "The size of each rule's [disk buffer](bridges.md#what-happens-while-the-link-is-down), " +
       "unless the rule sets its own `keep`. The buffer holds outgoing messages of ordinary " +
       "topics (*broadcasts*) while the link is down. With a size, it takes messages of any QoS " +

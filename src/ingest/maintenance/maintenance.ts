@@ -144,6 +144,11 @@ export class IngestMaintenance {
    */
   async mayTrim(table: number): Promise<boolean> {
     await this.waiting.commit(table);
+    return await this.mayTrimOld(table);
+  }
+
+  /** Like `mayTrim`, for rows that are far older than any that wait for their commit. */
+  async mayTrimOld(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>
       error instanceof StorageFailure && error.kind === "full"
     );

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Context } from "../../broker/context.ts";
 import type { IngestTableConfiguration } from "../../config/configuration.ts";
+import { YIELD_AFTER_MS } from "../../config/unwritten_period.ts";
 import { datedFrom, toMilliseconds, withoutStep } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
@@ -9,6 +10,9 @@ import { EVERY_ROW, removeAll } from "./removal.ts";
 import type { UndatedRetention } from "../../broker/undated.ts";
 
 const SHORTEST_SWEEP_MS = 1_000;
+
+/** Is asked between two batches, with the number of rows that are deleted so far. */
+export type IsEnough = (removed: number) => boolean;
 
 interface RetainedTable extends Pick<IngestTableConfiguration, "name" | "retentionPeriodMs"> {
   /** How long the table's rows may wait. A sweep commits them, so it comes no more often. */
@@ -111,44 +115,86 @@ export class IngestRetention {
     }
   }
 
+  /**
+   * Sweeps a table once, as if it had this period, and returns the number of deleted rows. The caller
+   * has brought its rollups up to date.
+   */
+  trimOnce(table: number, periodMs: number, isEnough: IsEnough): Promise<number> {
+    const { clock } = this.context;
+    const now = toMilliseconds(clock.wall());
+    const after = clock.monotonic() - this.#startedAt > periodMs ? now : undefined;
+    const swept = { name: this.tables[table].name, table, periodMs, everyMs: Infinity };
+    return this.#trim(swept, now - periodMs, after, isEnough);
+  }
+
+  /**
+   * Lets the age of a table's undated rows begin to count, and deletes nothing.
+   * @throws StorageFailure
+   */
+  async markUndated(table: number): Promise<void> {
+    const { name } = this.tables[table];
+    const to = toMilliseconds(datedFrom(this.context.clock.wall()));
+    if (!(await this.store.hasBefore?.(table, to) ?? true)) return;
+    let end = 0;
+    for await (const rows of this.#rowsBefore(name, to)) {
+      for (const [id, , messageId] of rows) {
+        if (messageId !== IMPORTED_ID) end = Math.max(end, id + 1);
+      }
+    }
+    if (end > 0) await this.undated.expiredBelow(`table/${name}`, end, YIELD_AFTER_MS);
+  }
+
+  #rowsBefore(table: string, to: number) {
+    return this.store.scan({
+      ...EVERY_ROW,
+      table,
+      time: "_received_at",
+      to,
+      columns: ["_message_id"],
+    });
+  }
+
   async #trim(
     swept: SweptTable,
     before: number,
     after: number | undefined,
-  ): Promise<void> {
+    isEnough: IsEnough = () => false,
+  ): Promise<number> {
     const { name, table, periodMs } = swept;
     const dated = Math.min(before, toMilliseconds(datedFrom(this.context.clock.wall())));
     let removed = 0;
     try {
       removed += await this.expireImported?.(table, before) ?? 0;
-      while (!this.#stopped) {
+      while (!this.#stopped && !isEnough(removed)) {
         const some = await this.store.trim(table, before, after, dated);
         removed += some;
         if (some === 0) break;
       }
       const mayHaveUndated = await this.store.hasBefore?.(table, dated) ?? true;
-      if (mayHaveUndated) removed += await this.#trimUndated(name, dated, periodMs);
+      if (mayHaveUndated && !isEnough(removed)) {
+        removed += await this.#trimUndated(name, dated, periodMs);
+      }
       if (!this.#stopped) await this.forgetNotes?.(table, before);
       this.#unswept.delete(swept);
     } catch (error) {
       // During shutdown the provider refuses the sweep, which needs no log line.
-      if (this.#stopped) return;
+      if (this.#stopped) return removed;
       this.context.log.error("retention failed on a table; it is tried again", {
         table: name,
         error: errorText(error),
       });
     }
     if (removed > 0) this.context.log.info("retention removed rows", { table: name, removed });
+    return removed;
   }
 
   /** Trims the rows from before `to`. Only the imported ones among them are truly that old. */
   async #trimUndated(table: string, to: number, periodMs: number): Promise<number> {
-    const scan = { ...EVERY_ROW, table, time: "_received_at", to, columns: ["_message_id"] };
     const name = `table/${table}`;
     let removed = 0;
     let end = 0;
     let below: number | undefined;
-    for await (const rows of this.store.scan(scan)) {
+    for await (const rows of this.#rowsBefore(table, to)) {
       const expired: number[] = [];
       for (const [id, , messageId] of rows) {
         if (messageId !== IMPORTED_ID) below ??= await this.undated.expiredBelow(name, 0, periodMs);

@@ -19,6 +19,7 @@ import { mayLackUndatedRows, NOTE_ON_UNSET_CLOCK } from "./unset_clocks.ts";
 export class TableQueries {
   /** The retention period of each table, or undefined for a table that keeps all rows. */
   retentionPeriodsMs: readonly (number | undefined)[] = [];
+  yieldedBefore = (_table: string): number | undefined => undefined;
   oldestImported = (_table: string) => Promise.resolve(Infinity);
   undatedDeletedBefore = (_table: string) => Promise.resolve(-Infinity);
   undatedWitnesses = (_query: TableQuery) => Promise.resolve<readonly number[]>([]);
@@ -45,7 +46,11 @@ export class TableQueries {
     const { kind, every, table, time, zone, from = EARLIEST } = query;
     const early = this.counts[table]?.earlyTimes.mayHave(store, store.tables[table], time) ?? true;
     const now = toMilliseconds(this.clock.wall());
-    const cutoff = Math.max(EARLIEST, now - (this.retentionPeriodsMs[table] ?? Infinity));
+    const cutoff = Math.max(
+      this.yieldedBefore(store.tables[table].name) ?? EARLIEST,
+      now - (this.retentionPeriodsMs[table] ?? Infinity),
+      EARLIEST,
+    );
     const inquiry = new Inquiry(
       query,
       store,

@@ -38,6 +38,8 @@ const WORDS = new Map(Object.entries({
     "A reader was beyond the end of its channel, so storage % may have lost records",
   presence: "The presence of its clients is out of date, or events of it were dropped",
   reader_passed: "Retention of % is deleting records that a reader has not read",
+  room_needed:
+    "It has begun to delete old data of %, which has no period, because it needs the room",
   records_lost: "A reader has lost records of % in the last hour",
   reload: "Its last reload has failed, so the old settings still apply",
   restart_needed: "Some of its changed settings are not in force until a restart",

@@ -3,7 +3,7 @@ import type { Broker } from "../../broker/broker.ts";
 import type { LimitName } from "../../broker/deletions/applied_limits.ts";
 import { datedFrom, toMilliseconds } from "../../platform/time/clock.ts";
 import type { LimitedData, SearchedTimes } from "./limited_data.ts";
-import { namesOf, narrowed } from "./limits.ts";
+import { ageLimitOf, isYield, namesOf, narrowed } from "./limits.ts";
 
 /** Retention runs ten times in a period, so data outlasts its limits by this much. */
 const OVERSHOOT = 1.1;
@@ -29,7 +29,7 @@ export class LossForecast {
   within(data: LimitedData, names: readonly LimitName[], ms: number): Promise<LimitName[]> {
     const now = toMilliseconds(this.broker.context.clock.wall());
     return this.#where(data, names, async (name) => {
-      const limit = data.wanted[name]!;
+      const limit = ageLimitOf(data.wanted, name);
       if (name === "retentionBytes") return data.bytes!() > limit;
       return await data.has({ to: now + ms - limit }, name) ||
         await data.has({ from: now + SLACK_MS }, name);
@@ -44,7 +44,9 @@ export class LossForecast {
   changedSinceLastRun(data: LimitedData, ranUntil: () => Promise<number>): Promise<LimitName[]> {
     const wall = this.broker.context.clock.wall();
     const from = toMilliseconds(datedFrom(wall));
-    return this.#where(data, narrowed(data.wanted, {}), async (name) => {
+    // Old data is normal where it goes only for lack of room.
+    const names = narrowed(data.wanted, {}).filter((name) => !isYield(name));
+    return this.#where(data, names, async (name) => {
       const most = Math.ceil(OVERSHOOT * data.wanted[name]!);
       if (name === "retentionBytes") return data.bytes!() > most;
       const expiredAt = (at: number): SearchedTimes => ({ from, to: at - most - SLACK_MS });
@@ -60,7 +62,7 @@ export class LossForecast {
     const weigh = async () => {
       let bytes = 0;
       for (const name of names.filter((name) => name !== "retentionBytes")) {
-        const to = toMilliseconds(clock.wall()) - data.wanted[name]!;
+        const to = toMilliseconds(clock.wall()) - ageLimitOf(data.wanted, name);
         await data.bytesBefore(to, name)
           .then((more) => bytes += more, (error) => deletions.failed(data.provider, error));
       }

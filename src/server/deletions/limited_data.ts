@@ -50,12 +50,20 @@ export interface SearchedTimes {
   readonly to?: number;
 }
 
+export interface DataPlace {
+  readonly kind: "append" | "dead_letters" | "buffer" | "latest" | "table";
+  /** The name of the store or the table. */
+  readonly name: string;
+}
+
 /** Its methods that read reject with a StorageFailure if they cannot. */
 export interface LimitedData {
   readonly subject: string;
   readonly provider: Provider;
   /** The limits of the file. It has a property for each that this kind of data can have. */
   readonly wanted: RetentionLimits;
+  /** Only data that can yield its room has it. */
+  readonly place?: DataPlace;
   /** A store that its owner opens later, and that must be opened before a read. */
   readonly unopened?: StoreSpec;
   /** Names what a limit deletes, such as "records of channel events". */
@@ -81,13 +89,16 @@ export function* limitedDataOf(
     const provider = providers.get(channel.storage)!;
     if (channel.type === "append") yield ofLog(channel, provider);
     if (channel.type !== "latest") continue;
-    const { name, retentionPeriodMs, deletionRetentionPeriodMs } = channel;
+    const { name, retentionPeriodMs, deletionRetentionPeriodMs, yieldAfterMs } = channel;
     yield {
       ...ofValues(provider, name),
       subject: subjectOf("channel", name),
-      wanted: { retentionPeriodMs, deletionRetentionPeriodMs },
+      wanted: { retentionPeriodMs, deletionRetentionPeriodMs, yieldAfterMs },
+      place: { kind: "latest", name },
       things: (limit) =>
-        `${limit === "retentionPeriodMs" ? "values" : "deletion markers"} of channel ${name}`,
+        `${
+          limit === "deletionRetentionPeriodMs" ? "deletion markers" : "values"
+        } of channel ${name}`,
     };
   }
   yield {
@@ -126,7 +137,8 @@ function ofLog(channel: LimitedLog, provider: Provider): LimitedData {
   return {
     subject: subjectOf("channel", name),
     provider,
-    wanted: { retentionPeriodMs, retentionBytes },
+    wanted: { retentionPeriodMs, retentionBytes, yieldAfterMs: channel.yieldAfterMs },
+    place: { kind: deadLetterOf ? "dead_letters" : "append", name },
     things: () =>
       deadLetterOf ? `dead letters of queue ${deadLetterOf}` : `records of channel ${name}`,
     // A log is deleted from its start, so its first record decides.
@@ -165,6 +177,7 @@ function* ofBuffers(
     yield {
       ...ofLog({ name, ...bufferLimits(sharing) }, provider),
       subject: subjectOf("buffer", name),
+      place: { kind: "buffer", name },
       things: () => `unsent messages of bridge ${bridge}`,
       unopened: { channel: name, kind: "append" },
     };
@@ -206,7 +219,7 @@ export async function newestValue(store: LatestStore, to = END_OF_TIME, ofDeleti
 }
 
 /** Visits what is older than `to`. A trim that spares all reads the times without payloads. */
-async function visitValues(
+export async function visitValues(
   store: LatestStore,
   to: number,
   ofDeletions: boolean,
@@ -222,7 +235,7 @@ async function visitValues(
 }
 
 function ofTable(
-  { name, retentionPeriodMs }: IngestTableConfiguration,
+  { name, retentionPeriodMs, yieldAfterMs, yieldAboveBytes }: IngestTableConfiguration,
   provider: Provider,
 ): LimitedData {
   const newestRow = async (to?: number) => {
@@ -233,7 +246,8 @@ function ofTable(
   return {
     subject: subjectOf("table", name),
     provider,
-    wanted: { retentionPeriodMs },
+    wanted: { retentionPeriodMs, yieldAfterMs, yieldAboveBytes },
+    place: { kind: "table", name },
     things: () => `rows of table ${name}`,
     has: (span) => hasRows(provider, { ...span, table: name, time: "_received_at" }),
     // A row is also in the indexes of its time and its topic.

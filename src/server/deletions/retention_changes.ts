@@ -13,6 +13,7 @@ import {
 } from "../../broker/deletions/delayed_deletions.ts";
 import { hasGapClosed } from "../../broker/deletions/long_gap.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -22,7 +23,8 @@ import { hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import { LossForecast } from "./forecast.ts";
 import { LastRun } from "./last_run.ts";
 import { type LimitedData, limitedDataOf, newestValue } from "./limited_data.ts";
-import { lossInWords, narrowed, widened } from "./limits.ts";
+import { isYield, lossInWords, narrowed, widened } from "./limits.ts";
+import { RoomKeeper } from "./room/room_keeper.ts";
 import { type LimitsEntry, StoredLimits } from "./stored_limits.ts";
 
 /** A database that takes no writes must not hold up a start or a reload. */
@@ -41,6 +43,8 @@ interface LimitsChange {
 }
 
 export class RetentionChanges {
+  /** By the name of their provider. */
+  readonly keepers = new Map<string, RoomKeeper>();
   readonly #stored = new Map<Provider, StoredLimits>();
   readonly #runs: LastRun[] = [];
   /** The file's limits as they were last judged, by subject. */
@@ -48,8 +52,7 @@ export class RetentionChanges {
   readonly #forecast: LossForecast;
   #applying: Promise<void> | undefined;
 
-  /** @param applyToTables makes the tables read the applied limits again */
-  constructor(private readonly broker: Broker, private readonly applyToTables: () => void) {
+  constructor(private readonly broker: Broker, private readonly tables: () => Ingest | undefined) {
     this.#forecast = new LossForecast(broker);
   }
 
@@ -64,6 +67,9 @@ export class RetentionChanges {
       const run = new LastRun(provider, broker, () => stored.isKept);
       this.#runs.push(run);
       if (configuration.storage.delayDeletions) await this.#findGap(provider, run, configuration);
+      const keeper = new RoomKeeper(provider, broker, this.tables);
+      this.keepers.set(provider.name, keeper);
+      if (isKept) await keeper.yielded.load();
     }
     (await this.prepare(configuration, false, broker.deletions.gaps))();
     broker.retention.apply(broker.configuration);
@@ -139,6 +145,7 @@ export class RetentionChanges {
         stored.markFormer(new Set(byProvider.get(provider)?.map(({ subject }) => subject)));
         stored.isKnown = true;
         stored.isKept ||= isOn;
+        this.keepers.get(provider.name)!.configure(byProvider.get(provider) ?? []);
       }
     };
   }
@@ -181,6 +188,8 @@ export class RetentionChanges {
     const periods = narrowed(data.wanted, {}).filter((name) => name !== "retentionBytes");
     const lifted = await this.#forecast.within(data, periods, DELETION_DELAY_MS);
     if (lifted.length > 0) gap ??= { from, applied: earlier };
+    // A short period of the last run would otherwise make the wait look needless.
+    if (lifted.some(isYield)) lifted.push("retentionPeriodMs");
     return { earlier: widened(earlier, lifted), gap };
   }
 
@@ -236,8 +245,11 @@ export class RetentionChanges {
     const { subject, provider, wanted } = data;
     const stored = this.#stored.get(provider)!;
     const names = narrowed(wanted, applied);
+    const keeper = this.keepers.get(provider.name)!;
     const loses = (name: LimitName) =>
-      name === "retentionBytes" ? data.bytes!() > wanted[name]! : losing.includes(name);
+      name === "retentionBytes"
+        ? data.bytes!() > wanted[name]!
+        : losing.includes(name) && (!isYield(name) || keeper.needsRoomOf(subject));
     const goOn = async (change: LimitsChange) => {
       this.#apply(change);
       await this.#applySoon();
@@ -252,7 +264,8 @@ export class RetentionChanges {
         close: (leftMs) => goOn({ data, earlier: gap.applied, losing, isImported, leftMs }),
       },
       loses: () =>
-        names.filter(loses).map((name) => lossInWords(data, name)).join(", and ") || undefined,
+        [...new Set(names.filter(loses).map((name) => lossInWords(data, name)))].join(", and ") ||
+        undefined,
       isFirstLimit: isImported,
       frees: this.#forecast.weigher(data, names),
       room: () => data.room?.(applied),
@@ -271,7 +284,8 @@ export class RetentionChanges {
     return this.#applying ??= Promise.resolve().then(() => {
       this.#applying = undefined;
       this.broker.retention.apply(this.broker.configuration);
-      this.applyToTables();
+      this.tables()?.applyLimits();
+      for (const keeper of this.keepers.values()) keeper.waitEnded();
     });
   }
 }

@@ -18,6 +18,7 @@ import type { ConfigurationPair } from "../../config/in_force.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { Disks } from "../../operations/history/disks.ts";
 import { filesFolderOf } from "../../storage/backup/site_files.ts";
+import type { RoomKeeper } from "../deletions/room/room_keeper.ts";
 import { LoadedFiles } from "../loaded_files.ts";
 import { backsUpFiles } from "../referenced_files.ts";
 import { BackupFolder } from "./backup_folder.ts";
@@ -44,6 +45,9 @@ interface BackedUp {
   /** Commits what waits in memory. */
   readonly prepare: () => unknown;
   readonly database: Provider | undefined;
+  readonly keeper: RoomKeeper | undefined;
+  /** The number of databases that have backups. */
+  readonly sharers: number;
   readonly files: LoadedFiles | undefined;
   readonly dataFolders: readonly string[];
 }
@@ -61,7 +65,12 @@ export class BackupService {
     this.#schedules = providers.map((provider) => new BackupSchedule(provider, context, spawn));
   }
 
-  start(broker: Broker, started: ConfigurationPair, listeners: readonly Listener[]): void {
+  start(
+    broker: Broker,
+    started: ConfigurationPair,
+    listeners: readonly Listener[],
+    keepers?: ReadonlyMap<string, RoomKeeper>,
+  ): void {
     if (backsUpFiles(started.configuration)) this.files = new LoadedFiles(started, listeners);
     const disks = new Disks(started.configuration);
     const dataFolders = [...broker.providers.keys()].flatMap((name) => disks.folderOf(name) ?? []);
@@ -70,6 +79,8 @@ export class BackupService {
       void schedule.start({
         prepare: () => broker.commitWaiting(),
         database: broker.providers.get(name),
+        keeper: keepers?.get(name),
+        sharers: this.#schedules.length,
         files: backupFiles ? this.files : undefined,
         dataFolders: backupMayFail ? dataFolders : [],
       });
@@ -163,6 +174,7 @@ class BackupSchedule {
     const firstMs = Math.min(AFTER_START_MS, this.provider.backupIntervalMs);
     try {
       this.#plan(Math.max(this.#dueAfter(await this.#folder.list()), firstMs));
+      await this.#makeRoom();
     } catch (error) {
       if (!this.provider.backupMayFail) {
         this.#failed(errorText(error));
@@ -235,6 +247,7 @@ class BackupSchedule {
       // Each further attempt would leave one more thread waiting for the same disk.
       if (this.#last?.busy) throw new Error(`the last backup still waits for ${backupDir}`);
       if (backupMayFail) await this.#folder.demand();
+      await this.#makeRoom();
       await prepare();
       if (this.#stopped) return;
       const lastOther = this.missing?.lastOther;
@@ -263,6 +276,14 @@ class BackupSchedule {
       this.#retry(errorText(error));
       if (this.#last?.sourceDamaged) database?.foundDamage?.(errorText(error));
     }
+  }
+
+  /** Has old data yield, so that this backup and the later ones fit. It never rejects. */
+  async #makeRoom(): Promise<void> {
+    const { keeper, sharers } = this.#source;
+    if (!keeper?.hasStores) return;
+    const bytes = await this.#folder.capacity(this.provider, sharers);
+    if (bytes !== undefined) await keeper.limitForBackups(bytes);
   }
 
   #retry(error: string): void {

@@ -25,6 +25,7 @@ import type { BridgeService } from "./bridges.ts";
 import { CertificateWatch } from "./certificates.ts";
 import type { ProcessContext } from "../context.ts";
 import { RetentionChanges } from "../deletions/retention_changes.ts";
+import type { RoomKeeper } from "../deletions/room/room_keeper.ts";
 import { earlierStores, hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import type { HttpService } from "./http.ts";
 import { Identities } from "../identities.ts";
@@ -178,6 +179,10 @@ export class Services {
     this.#warnings = warnings;
   }
 
+  get #keepers(): RoomKeeper[] {
+    return [...this.#retention?.keepers.values() ?? []];
+  }
+
   *#ownProblems(): Iterable<Problem | Doubt> {
     const { features: { amqp, backups, bridges }, identities: { sources } } = this;
     const presence = this.#presence.service;
@@ -193,6 +198,7 @@ export class Services {
     yield* this.#broker?.peers.gateways.problems() ?? [];
     yield* this.#broker?.former.problems() ?? [];
     yield* this.#broker?.deletions.problems() ?? [];
+    for (const keeper of this.#keepers) yield* keeper.yielded.problems();
     yield* this.#formerBridges?.problems() ?? [];
     yield* this.features.ingest?.opened?.problems() ?? [];
   }
@@ -201,10 +207,7 @@ export class Services {
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { operations, bridges, ingest, amqp } = this.features;
     this.#broker = broker;
-    this.#retention = new RetentionChanges(
-      broker,
-      () => this.features.ingest?.opened?.applyLimits(),
-    );
+    this.#retention = new RetentionChanges(broker, () => this.features.ingest?.opened);
     await this.#retention.start(this.configuration);
     this.#problems = new ProblemList(broker, this.configuration, () => this.#ownProblems());
     const findings = new OwnFindings(broker, this.#problems, () => ({
@@ -233,6 +236,7 @@ export class Services {
   async prepare(): Promise<void> {
     await this.#retention.running();
     this.features.ingest?.start();
+    await Promise.all(this.#keepers.map((keeper) => keeper.start()));
     await this.#presence.start(this.configuration);
     await this.#alerts.service?.start();
   }
@@ -247,7 +251,7 @@ export class Services {
     http?.serve(this.#broker, admission);
     this.#serveOperators(reloads, startedAt);
     bridges?.start();
-    backups?.start(this.#broker, reloads.inForce, this.sockets);
+    backups?.start(this.#broker, reloads.inForce, this.sockets, this.#retention.keepers);
     this.#certificates.start();
   }
 
@@ -316,6 +320,7 @@ export class Services {
     const { features, features: { amqp, http, backups, operations }, context } = this;
     await step("HTTP requests", () => http?.drain(context.timers));
     await step("backups", () => backups?.stop());
+    await step("old data", () => Promise.all(this.#keepers.map((keeper) => keeper.stop())));
     operations?.stop();
     await step("history", () => Promise.all([operations?.keepHistory(), this.#retention.stop()]));
     // Presence would not report a client that connected from now on.
@@ -349,6 +354,7 @@ export class Services {
     const { http, ingest, operations } = this.features;
     this.#stopAccepting();
     this.#certificates.stop();
+    for (const keeper of this.#keepers) void keeper.stop();
     http?.stop();
     ingest?.stop();
     operations?.stop();

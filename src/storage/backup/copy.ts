@@ -23,6 +23,7 @@ import {
 import { schemaFault } from "../sqlite/workers/schema/schema.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
+import { copiedBytesOf, type UsedPages, usedPagesOf } from "./free_pages.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
 import { spaceCheck } from "./room.ts";
@@ -37,7 +38,15 @@ export interface CopyProgress {
   /** The source database is already closed when this is called. */
   checking(part: string): void;
   /** Has another thread copy the files, which a process that uses the database itself must do. */
-  copyFiles?(source: string, partial: string, bytes: number, keepFree: number): Promise<void>;
+  copyFiles?(
+    source: string,
+    partial: string,
+    bytes: number,
+    keepFree: number,
+    used?: UsedPages,
+  ): Promise<void>;
+  /** Lets the copy leave out the free pages, if there are many. It is called before they are sought. */
+  compacting?(bytes: number): void;
   /** The source is then never read through a temporary copy, whose making would drop its locks. */
   readonly inBroker?: boolean;
   /** The copy fails rather than leave fewer bytes free on its disk. */
@@ -150,7 +159,9 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
     beginReading(progress.inBroker ? openInPlace(real) : openToInspect(source), source)
   );
   using _reading = database;
-  requireSpace(total);
+  const { compacting } = progress;
+  const used = compacting && usedPagesOf(database, () => compacting(total));
+  requireSpace(used ? copiedBytesOf(used) : total);
   progress.copied(0, total);
   if (progress.copyFiles === undefined) {
     using file = Deno.openSync(real);
@@ -161,7 +172,7 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
       partial,
       (bytes) => progress.copied(Math.min(bytes, total), total),
     );
-  } else await progress.copyFiles(real, partial, total, progress.keepFree ?? 0);
+  } else await progress.copyFiles(real, partial, total, progress.keepFree ?? 0, used);
   progress.copied(total, total);
 }
 

@@ -12,6 +12,7 @@ import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/files/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
 import { BLOCK_BYTES, readFailure } from "../damage/files/blocks.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
+import { neededParts, type UsedPages } from "./free_pages.ts";
 import { demandRoom, FAT_LIMIT } from "./room.ts";
 
 /**
@@ -19,6 +20,7 @@ import { demandRoom, FAT_LIMIT } from "./room.ts";
  * @param read reads `source` without closing a descriptor of it
  * @param copied is called with the bytes of the database so far, and throws to cancel the copy
  * @param keepFree the copy fails rather than leave fewer bytes free
+ * @param used if it is given, the other pages become holes
  */
 export async function copyFiles(
   read: ReadStep,
@@ -26,17 +28,20 @@ export async function copyFiles(
   target: string,
   copied: (bytes: number) => void,
   keepFree = 0,
+  used?: UsedPages,
 ): Promise<void> {
-  const write: typeof append = async (file, bytes) => {
-    await demandRoom(dirname(target), bytes.length, keepFree);
-    await append(file, bytes);
+  const write: typeof append = async (file, bytes, parts = [[0, bytes.length]]) => {
+    const needed = parts.reduce((sum, [from, to]) => sum + to - from, 0);
+    await demandRoom(dirname(target), needed, keepFree);
+    await append(file, bytes, parts);
   };
   while (!await copyLog(`${source}-wal`, `${target}-wal`, write, () => copied(0))) copied(0);
   using copy = await Deno.open(target, { write: true });
   for (let at = 0;;) {
     const step = await readTwice(source, at, read);
-    if (step.length === 0) return;
-    await write(copy, step);
+    // The file may end with a hole.
+    if (step.length === 0) return used && await copy.truncate(at);
+    await write(copy, step, neededParts(step, at, used));
     at += step.length;
     copied(at);
   }
@@ -111,9 +116,18 @@ function readTwice<T>(path: string, at: number, read: (at: number) => T | Promis
   });
 }
 
-async function append(file: Deno.FsFile, bytes: Uint8Array): Promise<void> {
+/** What lies outside `parts` is skipped, and reads as zeros. */
+async function append(
+  file: Deno.FsFile,
+  bytes: Uint8Array,
+  parts: readonly (readonly [from: number, to: number])[] = [[0, bytes.length]],
+): Promise<void> {
   try {
-    for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
+    let at = 0;
+    for (const [from, to] of [...parts, [bytes.length, bytes.length]]) {
+      if (from > at) await file.seek(from - at, Deno.SeekMode.Current);
+      for (at = from; at < to;) at += await file.write(bytes.subarray(at, to));
+    }
     await file.syncData();
   } catch (cause) {
     // SQLite writes to the copy next, and has these words for the same fault.

@@ -2,12 +2,10 @@
 import { behindLinks } from "../../platform/files.ts";
 import { lowDiskBytes, measureDisk, measureDiskSync } from "../../platform/free_space.ts";
 import { lookAt, refusal } from "../migrate/steps/places.ts";
+import { largestBackedUp, LEFT_FOR_BROKER_BYTES } from "./capacity.ts";
 
-/** A backup on the database's own disk leaves this much free, so the broker can keep writing. */
-const LEFT_FOR_BROKER_BYTES = 32 * 1024 * 1024;
-
-/** Linux's numbers for types of file system. exFAT has another. */
-const [FAT, BTRFS] = [0x4d44, 0x9123683e];
+/** Linux's numbers for types of file system. */
+const [FAT, EXFAT, BTRFS] = [0x4d44, 0x2011bab0, 0x9123683e];
 
 export const FAT_LIMIT = "FAT32 holds no file of 4 GiB or more; use a disk with ext4 or exFAT";
 
@@ -34,6 +32,26 @@ export function surelyFits(source: string, folder: string, keepFree: number): bo
   const [bytes, logBytes] = [real, `${real}-wal`].map((path) => lookAt(path)?.size ?? 0);
   const spare = Math.max(keepFree, Math.min(bytes + logBytes, LEFT_FOR_BROKER_BYTES));
   return measureDiskSync(folder).available >= bytes + 2 * logBytes + spare;
+}
+
+/**
+ * Returns true if the backups that are kept would not fit at the size of the file, so that a copy should
+ * leave its free pages out. They become holes, which FAT does not have.
+ */
+export function needsCompaction(
+  source: string,
+  folder: string,
+  backupBytes: number,
+  keep: number,
+  keepFree: number,
+): boolean {
+  const disk = measureDiskSync(folder);
+  if (disk.size === 0 || disk.type === FAT || disk.type === EXFAT) return false;
+  const real = behindLinks(source);
+  const [fileBytes, logBytes] = [real, `${real}-wal`].map((path) => lookAt(path)?.size ?? 0);
+  const shared = sharesDisk(folder, real) ? { fileBytes, logBytes } : undefined;
+  const most = largestBackedUp({ ...disk, backupBytes, shared, keepsFree: keepFree > 0 }, keep);
+  return fileBytes > most || !surelyFits(source, folder, keepFree);
 }
 
 /** Measures the disk now. The returned check keeps a backup from filling the broker's disk. */

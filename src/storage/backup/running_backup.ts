@@ -5,6 +5,7 @@
 import { threadCollectors } from "../../platform/memory/garbage.ts";
 import type { CopyProgress } from "./copy.ts";
 import { copyFiles } from "./files_copy.ts";
+import type { UsedPages } from "./free_pages.ts";
 import type { BackupNews, BackupRequest } from "./worker.ts";
 import type { MadeBackup } from "./scheduled.ts";
 import { lastingReader } from "./lasting_reader.ts";
@@ -74,6 +75,9 @@ export class RunningBackup {
 
   #hear(news: BackupNews): void {
     if ("collected" in news) return this.#collected.resolve();
+    if ("compacting" in news) {
+      return this.#expectProgress(STALL_MS + news.compacting / CHECKED_BYTES_PER_MS);
+    }
     if ("copy" in news) {
       this.#copying = this.#copy(...news.copy).then(() => null, (error) => {
         this.sourceDamaged = error instanceof UnreadableBlock;
@@ -97,7 +101,13 @@ export class RunningBackup {
     else this.#outcome.resolve(news.made);
   }
 
-  async #copy(source: string, partial: string, total: number, keepFree: number): Promise<void> {
+  async #copy(
+    source: string,
+    partial: string,
+    total: number,
+    keepFree: number,
+    used?: UsedPages,
+  ): Promise<void> {
     this.#bytes = total;
     const copied = (bytes: number) => {
       if (this.#cancelled[0] !== 0) throw new Error("the backup was cancelled");
@@ -105,7 +115,14 @@ export class RunningBackup {
       this.progress?.copied(Math.min(bytes, total), total);
     };
     copied(0);
-    await copyFiles(await lastingReader(source, this.spawn), source, partial, copied, keepFree);
+    await copyFiles(
+      await lastingReader(source, this.spawn),
+      source,
+      partial,
+      copied,
+      keepFree,
+      used,
+    );
   }
 
   readonly #collector = () => {

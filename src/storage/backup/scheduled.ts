@@ -4,11 +4,13 @@
  */
 import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
+import { lookAt } from "../migrate/steps/places.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { type CopyCheck, type CopySummary, removePartial } from "./copy.ts";
+import { roomOf } from "./capacity.ts";
 import { type BackupName, backupName, backupsAmong, FILES } from "./names.ts";
 import { createdAtOf, examineBackups } from "./origins.ts";
-import { bytesToKeepFree, demandRoom, surelyFits } from "./room.ts";
+import { bytesToKeepFree, demandRoom, needsCompaction, surelyFits } from "./room.ts";
 import { type ExaminedBackup, expendable, lastOfOthers, rotate } from "./rotation.ts";
 import { filesFolderOf, type SiteFile, writeSiteFiles } from "./site_files.ts";
 
@@ -42,7 +44,7 @@ export interface MadeBackup extends CopySummary {
 export async function makeNext(
   database: string,
   target: ScheduledTarget,
-  make: (file: string, keepFree: number) => Promise<MadeBackup>,
+  make: (file: string, keepFree: number, compacts: boolean) => Promise<MadeBackup>,
   checking: (part: string) => void,
 ): Promise<MadeBackup> {
   const { provider, directory, keep, time, lastOther, files, dataFolders = [] } = target;
@@ -61,7 +63,10 @@ export async function makeNext(
   const next = { name: backupName(provider, sequence, time), sequence, time };
   const keepFree = bytesToKeepFree(directory, dataFolders);
   const left = makeRoom(target, older, () => surelyFits(database, directory, keepFree));
-  const made = await make(`${directory}/${next.name}`, keepFree);
+  const backupBytes = left.slice(-keep)
+    .reduce((sum, { name }) => sum + roomOf(lookAt(`${directory}/${name}`)), 0);
+  const compacts = needsCompaction(database, directory, backupBytes, keep, keepFree);
+  const made = await make(`${directory}/${next.name}`, keepFree, compacts);
   let filesError = await failureOf(async () => {
     removeFolders(directory, backupsAmong(names, provider, FILES + PARTIAL));
     if (files === undefined) return;

@@ -2,6 +2,7 @@
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
 import { backUp, type CopyCheck, type CopyProgress } from "./copy.ts";
+import type { UsedPages } from "./free_pages.ts";
 import type { BackupName } from "./names.ts";
 import { createdAtOf, examineBackups } from "./origins.ts";
 import type { ExaminedBackup } from "./rotation.ts";
@@ -33,7 +34,16 @@ export interface BackupSurvey {
 
 /** `copy` asks for the files to be copied, and its answer is null or the text of an error. */
 export type BackupNews =
-  | { readonly copy: readonly [source: string, partial: string, bytes: number, keepFree: number] }
+  | {
+    readonly copy: readonly [
+      source: string,
+      partial: string,
+      bytes: number,
+      keepFree: number,
+      used?: UsedPages,
+    ];
+  }
+  | { readonly compacting: number }
   | { readonly checking: string }
   | { readonly collected: true }
   | { readonly made: MadeBackup }
@@ -66,9 +76,15 @@ export async function answerBackup(
       }),
   };
   const check = typeof target === "string" ? "checksums" : target.check;
-  const make = async (file: string, keepFree = 0) => ({
+  const compacting = (bytes: number) => tell({ compacting: bytes });
+  const make = async (file: string, keepFree = 0, compacts = false) => ({
     file,
-    ...await backUp(database, file, { ...progress, keepFree }, check),
+    ...await backUp(
+      database,
+      file,
+      { ...progress, keepFree, ...compacts && { compacting } },
+      check,
+    ),
   });
   try {
     const making = typeof target === "string"

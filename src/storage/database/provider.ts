@@ -123,6 +123,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   #lastFailure = { at: -Infinity, publishes: 0 };
   refusedWrites = 0;
   writeWatcher: WriteWatcher | undefined;
+  roomKeeper: WriteWatcher | undefined;
   readonly #additions = new Serial();
 
   readonly pulledBack: PulledBackPosition[] = [];
@@ -340,6 +341,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   submit(entry: PublishEntry): void {
     this.onSubmit?.(entry.bytes);
     this.writeWatcher?.submitted(entry.bytes);
+    this.roomKeeper?.submitted(entry.bytes, entry.rows);
     this.opened().writes.submit(entry);
   }
   async probe(bytes: number): Promise<void> {

@@ -66,6 +66,7 @@ export class MemoryProvider implements Provider {
   readonly kind = "memory";
   refusedWrites = 0;
   writeWatcher: WriteWatcher | undefined;
+  roomKeeper: WriteWatcher | undefined;
   readonly name: string;
   readonly log: Log;
   readonly accepting = true;
@@ -281,6 +282,7 @@ export class MemoryProvider implements Provider {
   submit(entry: PublishEntry): void {
     this.onSubmit?.(entry.bytes);
     this.writeWatcher?.submitted(entry.bytes);
+    this.roomKeeper?.submitted(entry.bytes, entry.rows);
     // This provider has no AMQP or ingest store, so rows of those kinds never arrive here.
     const release = entry.rows[0]?.kind === "release" ? entry.rows[0] : undefined;
     const rows = (release === undefined ? entry.rows : entry.rows.slice(1)) as readonly RecordRow[];
@@ -349,6 +351,7 @@ export class MemoryProvider implements Provider {
     if (this.#count.charge(growth, freed, this.#reserveFor(rows[0]))) return undefined;
     this.refusedWrites++;
     this.writeWatcher?.refusedForRoom("limit");
+    this.roomKeeper?.refusedForRoom("limit");
     return new StorageFailure("full", `storage provider ${this.name} is full`);
   }
 

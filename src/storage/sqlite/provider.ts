@@ -485,7 +485,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
    */
   #failed({ kind, text, diskFull }: Failure): void {
     this.refusedWrites++;
-    if (kind === "full") this.writeWatcher?.refusedForRoom(diskFull ? "disk" : "limit");
+    if (kind === "full") {
+      for (const watcher of [this.writeWatcher, this.roomKeeper]) {
+        watcher?.refusedForRoom(diskFull ? "disk" : "limit");
+      }
+    }
     if (kind !== "full" || diskFull) this.notWritten(text);
   }
 

@@ -8,7 +8,7 @@ import { DAY, InProcessServer, SECOND, type ServerOptions } from "../../support/
 import { until } from "../../support/wait.ts";
 
 /** A new thread would cost ten times as much as its backup. */
-function onThisThread(name: string) {
+export function onThisThread(name: string) {
   if (name !== BACKUP_WORKER) return spawn(name);
   const scope = {
     onmessage: ({ data }) => ("backups" in data ? answerSurvey : answerBackup)(data, scope),

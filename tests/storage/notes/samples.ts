@@ -215,6 +215,9 @@ export const SAMPLES: readonly Sample[] = [
   samples(broker.CLAIMED_RETAINED, "claimed", {
     log: { filters: "log/#", messages: 2, newest: 7, leftMs: 500 },
   }),
+  samples(broker.YIELDED_DATA, "yielded", {
+    "table:t": { before: 1_000, firstAt: 2_000, lastAt: 3_000, text: "Table t exceeds" },
+  }),
   samples(broker.ID_EPOCH, "epoch", { epoch: 3, blocks: [63, 0, 17], freshFrom: 2 }),
   samples(broker.REFUSED_SESSIONS, "sessions", { "the filter lies inside queue jobs": 500 }),
   samples(

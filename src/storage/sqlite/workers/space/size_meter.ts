@@ -23,6 +23,10 @@ export class SizeMeter {
   /** @param bounded whether the database has `max_bytes` */
   constructor(private readonly database: DatabaseSync, private readonly bounded: boolean) {}
 
+  makeDue(): void {
+    this.#untilMeasure = 0;
+  }
+
   /** Call it after each transaction. */
   ifDue(publishedBytes = 0): Sizes | undefined {
     if (this.bounded) this.#unmeasuredBytes += publishedBytes;

@@ -69,6 +69,9 @@ import {
   StoredChannels,
 } from "./stored_channels.ts";
 
+/** A deletion that makes room ends as soon as the size shows that it is enough. */
+const RETENTION_OPS = new Set(["trimRecords", "trimIngested", "removeIngested", "removeValues"]);
+
 /** No other thread makes checkpoints while the notes get their checksums. */
 const STEPS_A_CHECKPOINT = 64;
 
@@ -468,6 +471,7 @@ export class SqliteWriter {
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
     const outcomes = this.#together(writes, yields, touched);
+    if (writes.some(({ op }) => RETENTION_OPS.has(op))) this.#sizes.makeDue();
     // Their size is not known here, and a large Will can fill many pages.
     const mayBeLarge = writes.some(({ op }) => op === "beginSession" || op === "saveSession");
     const sizes = this.#sizes.ifDue(mayBeLarge ? Infinity : 0);
