@@ -177,7 +177,10 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   );
 
   const card = Promise.withResolvers<void>();
-  const stale = command("stale", 1, card.promise);
+  // An expired command gets no reply, so nobody waits for one.
+  const stale = request.replace("mosquitto_rr", "mosquitto_pub").replace(/ -[We] \S+/g, "")
+    .replace("open", "stale").replace("interval 60", "interval 1");
+  await centre.type(stale, "", centre.etc);
   const waiting = command("waiting", 600, card.promise);
   await until("the stale command", isStored("stale"));
   await until("the waiting command", isStored("waiting"));
@@ -186,7 +189,10 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   await setUp(second);
   await using worker = await second.worker();
   card.resolve();
-  assert.deepEqual(await Promise.all([stale, waiting]), ["expired\n", "done\n"]);
+  assert.equal(await waiting, "done\n");
+  const letters = () => second.payloads("records WHERE channel = 'jobs__dlq'");
+  await until("the dead letter", () => letters().length > 0);
+  assert.deepEqual(letters(), ["stale"]);
   await measure(second);
 
   await centre.type('saguin --backup /var/lib/saguin/saguin.db "$BACKUP"');

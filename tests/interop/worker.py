@@ -39,17 +39,13 @@ def on_message(client, userdata, job):
     global last
     last = time.monotonic()
     labels = dict(job.properties.UserProperty)
-    # The broker drops the interval once it has run out, so the worker needs no clock.
-    expired = "saguin-expires" in labels and not hasattr(job.properties, "MessageExpiryInterval")
-    answer = "ack" if expired else ANSWER
-    if not expired:
-        # This is the work. One write a line: two workers may share a pipe.
-        text = job.payload.decode(errors="replace")
-        print(f"{job.topic} {text} (attempt {labels['saguin-attempt']}): {answer}\n", end="", flush=True)
-    if answer == "ack" and "saguin-response-topic" in labels:
+    # This is the work. One write a line: two workers may share a pipe.
+    text = job.payload.decode(errors="replace")
+    print(f"{job.topic} {text} (attempt {labels['saguin-attempt']}): {ANSWER}\n", end="", flush=True)
+    if ANSWER == "ack" and "saguin-response-topic" in labels:
         correlation = base64.b64decode(labels.get("saguin-correlation-data", ""))
-        send(client, labels["saguin-response-topic"], "expired" if expired else "done", correlation)
-    send(client, job.properties.ResponseTopic, answer, job.properties.CorrelationData)
+        send(client, labels["saguin-response-topic"], "done", correlation)
+    send(client, job.properties.ResponseTopic, ANSWER, job.properties.CorrelationData)
 
 
 worker = mqtt.Client(client_id=f"worker-{os.getpid()}", protocol=mqtt.MQTTv5)
