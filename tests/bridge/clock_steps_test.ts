@@ -94,3 +94,17 @@ Deno.test("D18.93 a step of the centre's clock moves the rows that it has dated 
   await publish(gateway, 'log/a={"n":2}');
   assert.deepEqual(await agesAt(centre, 2), [48, 0]);
 });
+
+Deno.test("D18.93 a reading from an unset clock that nothing has corrected gets the centre's time", async () => {
+  await using centre = await BridgeSite.start({ more: TABLE });
+  using link = new BadLink(centre);
+  link.open = false;
+  const bridges = { up: to(link, [rule("out", "log/#")]) };
+  await using gateway = await withClock(-400_000, { bridges });
+  await publish(gateway, 'log/a={"n":1}');
+  await gateway.broker.stop();
+  gateway.set(0);
+  await gateway.broker.startAgain();
+  link.open = true;
+  assert.deepEqual(await agesAt(centre, 1), [0]);
+});

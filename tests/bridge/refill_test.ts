@@ -224,14 +224,17 @@ Deno.test("D18.33 a note costs the centre no commit, and no other client sees it
   await using gateway = await BridgeSite.start({
     bridges: { up: to(centre, [rule("out", "log/#")]) },
   });
+  const commits = async () =>
+    (await centre.get("/metrics")).matchAll(/^saguin_storage_commits_total\S* (\d+)/gm)
+      .reduce((sum, [, count]) => sum + Number(count), 0);
+  await healed(gateway);
+  const before = await commits();
   for (let n = 0; n < 20; n++) {
     await publish(gateway, `log/a=${n}`);
     await healed(gateway);
   }
-  const commits = (await centre.get("/metrics")).matchAll(
-    /^saguin_storage_commits_total\S* (\d+)/gm,
-  );
-  assert.ok(commits.reduce((sum, [, count]) => sum + Number(count), 0) < 25);
+  // The list of gateways may be written meanwhile.
+  assert.ok(await commits() - before <= 22);
 
   const [key] = sql(
     centre.broker.database,
