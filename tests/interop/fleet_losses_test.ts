@@ -23,6 +23,8 @@ Deno.test("D18.73 the office hears of a loss to retention after a restart, and o
   await fleet.cut();
   await gateway.publish(...many(100));
   await gateway.restart(20 * DAY);
+  // After such a gap, retention waits for a day.
+  await gateway.time.leap(DAY);
   await fleet.runUntil("the alert", () => JSON.stringify(gateway.log).includes("bridge_loss"));
   await gateway.restart(40 * MINUTE);
   await hears(fleet, /gw-north reports: .*: (up to )?100 records to a channel's retention\.$/);
@@ -77,7 +79,8 @@ Deno.test("D18.73 the office hears nothing of short outages, restarts and the re
     await (restarts ? gateway.restart(10 * MINUTE) : gateway.time.leap(10 * MINUTE));
     await fleet.catchUp();
   }
-  await gateway.restart(15 * DAY);
+  // One long gap would make retention wait.
+  for (let n = 0; n < 3; n++) await gateway.restart(5 * DAY);
   await fleet.catchUp();
   await gateway.time.pass(10 * SECOND);
   await fleet.catchUp();

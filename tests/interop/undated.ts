@@ -180,7 +180,8 @@ export async function assertUndatedAtCentre(): Promise<void> {
   await until("a sweep of the table", () => centre.sql(marks).length > 0);
   await becomes("the table", rows, "a");
   assert.ok(await isNoted("-5d"));
-  await boot(centre.broker, day(12), "kill");
+  // A gap of over seven days would make the deletion wait.
+  for (const n of [6, 12]) await boot(centre.broker, day(n), "kill");
   await becomes("the table", rows, "");
   assert.deepEqual([await isNoted("-30d"), await isNoted("-5d")], [true, false]);
 }
