@@ -1,6 +1,5 @@
 /** Which values from before a rule a saguin gets. */
 import assert from "node:assert/strict";
-import { freePort } from "../support/ports.ts";
 import { HOUR, InProcessServer } from "../support/server.ts";
 import { bridgeTo, caughtUp } from "./linked.ts";
 import { rule } from "./sites.ts";
@@ -68,6 +67,9 @@ Deno.test("D18.92 an older rule stays old under another name, and is new only wh
 Deno.test("D18.92 a rule stays new until its bridge has reached a peer", async () => {
   await using sites = await withValues();
   const rules = [rule("out", "state/#")];
-  await sites.gateway.reload({ more: bridgeTo({ port: freePort() }, rules) });
+  await sites.centre.stop();
+  await sites.gateway.reload({ more: bridgeTo(sites.centre, rules, {}, "mistyped") });
+  await sites.gateway.stop();
+  await sites.centre.start();
   assert.deepEqual(await sites.valuesWith(bridgeTo(sites.centre, rules)), ["state/a=3"]);
 });

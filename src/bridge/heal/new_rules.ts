@@ -13,7 +13,7 @@ export type NewRule = NonNullable<NoteOf<typeof HEALING>["newRules"]>[number];
 
 /**
  * Returns the rules that forward topics which no earlier rule has. The earlier rules are those of a
- * bridge with the same name or the same peer, so neither a new name nor a new address makes a rule new.
+ * bridge with the same name or the same peer, so a new name makes no rule new.
  * @throws StorageFailure
  */
 export async function findNewRules(
@@ -27,7 +27,7 @@ export async function findNewRules(
     const isOwn = decodedLevel(topic, 0) === name;
     if (!isOwn && !peers.some(({ text }) => text === decodedLevel(topic, 1))) continue;
     hasNote ||= isOwn;
-    // A rule stays new while its mistyped address or name is being corrected.
+    // A rule stays new if it is corrected or renamed before its first connection.
     const untried = note.met ? [] : note.newRules ?? [];
     for (const [filter] of note.starts) {
       if (!untried.some(({ rule }) => rule.filter === filter)) earlier.add(filter);
