@@ -26,7 +26,7 @@ import { copyFiles } from "./files_copy.ts";
 import { copiedBytesOf, type UsedPages, usedPagesOf } from "./free_pages.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
-import { spaceCheck } from "./room.ts";
+import { leftBesideHoles, spaceCheck } from "./room.ts";
 import { openDatabase } from "../sqlite/file/open_database.ts";
 
 /** On NFS and SMB, a lock on the copy itself would exclude SQLite's own locks. */
@@ -155,13 +155,16 @@ function lockPartial(partial: string): Deno.FsFile {
 async function copyPages(source: string, partial: string, progress: CopyProgress): Promise<void> {
   const real = behindLinks(source);
   const requireSpace = spaceCheck(real, dirname(partial), progress.keepFree);
+  const leftBeside = progress.compacting ? leftBesideHoles(real, dirname(partial)) : 0;
   const { database, total } = await repeatingAfterPause(() =>
     beginReading(progress.inBroker ? openInPlace(real) : openToInspect(source), source)
   );
   using _reading = database;
   const { compacting } = progress;
   const used = compacting && usedPagesOf(database, () => compacting(total));
-  requireSpace(used ? copiedBytesOf(used) : total);
+  const bytes = used ? copiedBytesOf(used) : total;
+  requireSpace(bytes);
+  const keepFree = Math.max(progress.keepFree ?? 0, used ? Math.min(bytes / 2, leftBeside) : 0);
   progress.copied(0, total);
   if (progress.copyFiles === undefined) {
     using file = Deno.openSync(real);
@@ -172,7 +175,7 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
       partial,
       (bytes) => progress.copied(Math.min(bytes, total), total),
     );
-  } else await progress.copyFiles(real, partial, total, progress.keepFree ?? 0, used);
+  } else await progress.copyFiles(real, partial, total, keepFree, used);
   progress.copied(total, total);
 }
 

@@ -77,6 +77,11 @@ export function spaceCheck(
   };
 }
 
+/** Returns the most that a copy with holes must leave free at each write, since its room is only an estimate. */
+export function leftBesideHoles(source: string, folder: string): number {
+  return sharesDisk(folder, source) ? LEFT_FOR_BROKER_BYTES / 2 : 0;
+}
+
 /** Call it before each write, since the broker and other programs fill the disk meanwhile. */
 export async function demandRoom(folder: string, bytes: number, keepFree: number): Promise<void> {
   if (keepFree === 0) return;

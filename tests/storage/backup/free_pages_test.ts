@@ -31,8 +31,12 @@ for (const pageSize of [512, 4096, 16_384]) {
     const buffer = new Uint8Array(STEP_BYTES);
     Deno.writeTextFileSync(target, "");
     await copyFiles((at) => readStep(file, at, buffer), source, target, () => {}, 0, used);
+    // Freed pages that are full of zeros could be trunks, so they are copied beyond the estimate.
     const { size, blocks } = Deno.statSync(target);
-    assert.ok(512 * blocks < size / 3 && 512 * blocks < 1.5 * copiedBytesOf(used), `${blocks}`);
+    assert.ok(
+      512 * blocks < size / 3 && 512 * blocks < copiedBytesOf(used) + 256 * 1024,
+      `${512 * blocks} of ${size}, not ${copiedBytesOf(used)}`,
+    );
     using copy = new DatabaseSync(target);
     assert.equal(copy.prepare("PRAGMA integrity_check").get().integrity_check, "ok");
     assert.deepEqual(copy.prepare(ROWS).all(), writer.prepare(ROWS).all());
