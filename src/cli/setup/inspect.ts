@@ -20,6 +20,7 @@ const PACKAGE_FILES = new Set([
   "8db2f9e31c38f3626abd075652251d7f035dc090bce2b68d3e1519ad9a002c8e",
   "f9b0e84a7dca52a75adfe46d5f830213069d08106815cf766119d246ffa1948a",
   "b3c90f9822db7b7b8acaddb4a24eb0331e999813fcdd6e065b1db072f443ae20",
+  "43081ac6a64e07abcd075edf02a6024b4cf786657ad6a991cf9e0e23be6da8f7",
 ]);
 
 export function isPackageFile(bytes: Uint8Array): boolean {
