@@ -74,7 +74,7 @@ Deno.test("D14.17 the default pause stops growing at five minutes", async () => 
     await answer(worker, await taken(worker), "return");
     await nothingMore(worker);
     await queueOf(house).settled();
-    await house.time.pass(5 * MINUTE);
+    await house.time.leap(5 * MINUTE);
   }
   assert.equal(attempt(await taken(worker)), 11);
 });
@@ -98,7 +98,7 @@ for (
     const poison: number[] = [];
     for (let crashes = 0; queues.some((name) => queueOf(house, name).store.depth()); crashes++) {
       assert.ok(crashes < 12, "the job goes on crashing its workers");
-      await house.time.pass(MINUTE);
+      await house.time.leap(MINUTE);
       using worker = await workerOn(house, prefetch, queues);
       for (let jobs; (jobs = await sentTo(house, worker)).length > 0;) {
         if (confirms) { for (const { packetId } of jobs) await worker.puback(packetId); }
