@@ -10,6 +10,8 @@ export interface Area {
   readonly name: string;
   readonly kind: "broadcast" | "append" | "latest" | "queue" | "amqp";
   readonly retain?: boolean;
+  /** The Message Expiry Interval that publishers of MQTT 5 set. */
+  readonly expirySeconds?: number;
 }
 
 /** One topic with one publisher and one QoS. Order is promised within a stream. */
@@ -42,6 +44,8 @@ export interface Message {
   readonly atMaxBytes: boolean;
   /** It was under way while a bound of the configuration allowed the broker to drop it. */
   underBound: boolean;
+  /** The shift of the broker's clock from which on it counts as expired. */
+  expiresAt?: number;
   readonly history: string[];
 }
 

@@ -35,6 +35,8 @@ export interface Plan {
   readonly provider: Database;
   readonly features: readonly Feature[];
   readonly faults: readonly Fault[];
+  /** The file gets none of the keys with which other runs tune the broker. */
+  readonly hasOnlyDefaults?: boolean;
 }
 
 const FEATURE_CHANCE = 0.6;

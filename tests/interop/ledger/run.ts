@@ -1,6 +1,7 @@
 /** One run of a plan: its broker, configuration and clients, and the steps that faults are made of. */
 import assert from "node:assert/strict";
 import { stringify } from "yaml";
+import { setClock } from "../../bridge/wrong_clock.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
 import type { Random } from "../../support/random.ts";
@@ -18,6 +19,9 @@ export const QUERY_POLL_MS = 250;
 
 /** For so many other publishes, one is added on a stream of the HTTP features. */
 const PUBLISHES_FOR_ONE_OF_HTTP = 8;
+
+/** Runs set these so that no default limit or wait explains a loss, or to be quick. */
+const TUNING = /^(limits|qos2|default_retention_\w+|keep|retry(_\w+)?|visibility_timeout)$/;
 
 type Hook = () => void | Promise<void>;
 
@@ -62,7 +66,11 @@ export class Run implements AsyncDisposable {
     reload: [] as (() => () => void)[],
     /** Breaks a link that is no client's. */
     cut: [] as Hook[],
+    /** Begins or ends a long outage of such a link. */
+    outage: [] as ((begins: boolean) => void)[],
   };
+  /** How far the broker's clock is ahead. */
+  clockShiftMs = 0;
 
   readonly #keys = new Map<string, unknown>();
   #broker: BrokerProcess | undefined;
@@ -99,7 +107,11 @@ export class Run implements AsyncDisposable {
   }
 
   get configuration(): string {
-    return stringify(this.#document());
+    const { hasOnlyDefaults } = this.plan;
+    return stringify(
+      this.#document(),
+      (key, value) => hasOnlyDefaults && TUNING.test(key) ? undefined : value,
+    );
   }
 
   #document(): Record<string, unknown> {
@@ -148,6 +160,13 @@ export class Run implements AsyncDisposable {
     this.ledger.step("SIGTERM");
     this.#stopping = true;
     assert.deepEqual(await this.broker.stop(), { code: 0, signal: null }, "the stop failed");
+  }
+
+  /** Call it while the broker is stopped. */
+  moveClock(ms: number): void {
+    this.ledger.step(`${ms / 3_600_000} hours pass`);
+    this.clockShiftMs += ms;
+    setClock(this, this.clockShiftMs / 60_000);
   }
 
   async kill(): Promise<void> {

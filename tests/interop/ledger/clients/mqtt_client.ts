@@ -4,7 +4,7 @@ import { WireClient } from "../../../support/wire.ts";
 import type { Run } from "../run.ts";
 import { Client, FOREVER_MS, PASSWORD, TRUSTED_USER, TurnedAway } from "./client.ts";
 
-const DAY_SECONDS = 86_400;
+const MONTH_SECONDS = 30 * 86_400;
 
 export interface MqttOptions {
   /** It is the client id too. */
@@ -13,7 +13,7 @@ export interface MqttOptions {
   readonly user?: string;
   /** The default is the port of the broker under test. */
   readonly port?: number;
-  /** Seconds; the default is a day. With 0 each connection has a new session. */
+  /** Seconds; the default is 30 days. With 0 each connection has a new session. */
   readonly sessionExpiry?: number;
   readonly receiveMaximum?: number;
 }
@@ -40,7 +40,7 @@ export abstract class MqttClient extends Client<WireClient> {
   }
 
   protected override async serve(socket: WireClient): Promise<void> {
-    const { user = TRUSTED_USER, sessionExpiry = DAY_SECONDS, receiveMaximum } = this.options;
+    const { user = TRUSTED_USER, sessionExpiry = MONTH_SECONDS, receiveMaximum } = this.options;
     this.write(encodeConnect({
       level: this.level,
       clientId: this.name,

@@ -89,6 +89,8 @@ export class MqttPublisher extends MqttClient implements Publisher {
   #send(message: Message, packetId: number): void {
     const { stream: { topic, qos }, payload, sends } = message;
     this.run.ledger.sent(message);
+    const messageExpiry = this.level === 5 ? message.stream.area.expirySeconds : undefined;
+    if (messageExpiry) message.expiresAt ??= this.run.clockShiftMs + 1_000 * messageExpiry;
     this.write(encodePublish({
       level: this.level,
       topic: this.prefix + topic,
@@ -97,6 +99,7 @@ export class MqttPublisher extends MqttClient implements Publisher {
       retain: this.retains(message),
       dup: sends > 0,
       packetId,
+      properties: { messageExpiry },
     }));
   }
 }

@@ -21,7 +21,11 @@ async function awaitSubscription(run: Run, peer: BrokerProcess): Promise<void> {
 
 /** A bridge cannot keep broadcasts in the memory provider that the fault `snapshots` moves to. */
 export function outboundAreas(run: Run): Area[] {
-  return run.has("snapshots") ? run.areasOf("append") : run.areasOf("broadcast", "append");
+  if (run.has("snapshots")) return run.areasOf("append");
+  // Without a written `keep`, only the newest value of a retained topic crosses.
+  return run.areasOf("broadcast", "append").filter(({ retain }) =>
+    !(retain && run.plan.hasOnlyDefaults)
+  );
 }
 
 export const bridge: Feature = {
@@ -44,6 +48,7 @@ export const bridge: Feature = {
       retry_max: "200ms",
       topics: [...out, { direction: "in", filter: "down/#", topic: "$#" }],
     });
+    run.hooks.outage.push((begins) => begins ? void (cable.dead = true) : cable.reset());
     run.hooks.cut.push(() => {
       const how = run.random.pick(["request lost", "answer lost"] as const);
       run.ledger.step(`the link of the bridge breaks at its next packet: ${how}`);

@@ -19,9 +19,11 @@ class Worker extends MqttReader {
 
   protected override deliver({ topic, properties }: Received<"publish">, payload: string): void {
     const id = this.run.ledger.find(payload)?.id ?? 1;
-    const fails = id % EVERY_NTH_FAILS === 0;
-    if (this.#hangs) return void (this.#hangs = false);
-    if (id % EVERY_NTH_CRASHES === 0) return this.cut();
+    // By default, the attempts of a job take minutes.
+    const isSound = this.run.plan.hasOnlyDefaults;
+    const fails = !isSound && id % EVERY_NTH_FAILS === 0;
+    if (this.#hangs && !isSound) return void (this.#hangs = false);
+    if (!isSound && id % EVERY_NTH_CRASHES === 0) return this.cut();
     this.answer(() => {
       if (!fails) this.reading.destination.receive(topic, payload, `(${this.name})`);
       this.#packetId = this.#packetId % 65_535 + 1;
