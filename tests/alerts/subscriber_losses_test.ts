@@ -183,7 +183,7 @@ Deno.test("a retained message that is too large is lost only if it is published 
   await using site = await Site.open();
   const small = { maximumPacketSize: 500 };
   const { sessionDeliveriesDropped: dropped } = site.broker.context.counters;
-  await site.send("a", 1);
+  await site.send("a", 1, { retain: true });
   using _display = await site.subscriber("display", "a", small);
   using first = await site.subscriber("shrinking", "a");
   await first.expect("publish");
@@ -294,7 +294,7 @@ Deno.test("a publish that full storage refuses is no loss", async () => {
   await using site = await Site.open(SMALL_STORAGE);
   await site.visit("reader", "a");
   await fillStorage(site);
-  await assert.rejects(site.send("a", 1, { retain: true }));
+  await assert.rejects(site.send("a", 1));
   assert.deepEqual(await site.alerts(), []);
 });
 

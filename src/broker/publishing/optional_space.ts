@@ -16,6 +16,8 @@ export class OptionalSpace {
     readonly provider: Provider,
     private readonly maxBytes: number | undefined,
     private readonly clock: Clock,
+    /** What waits for absent subscribers and peers. It yields when storage is full, so it is not counted. */
+    private readonly spareBytes = () => 0,
   ) {}
 
   /**
@@ -47,6 +49,6 @@ export class OptionalSpace {
     if (now - this.#measuredAt < MEASURED_FOR_MS) return this.#bytes;
     this.#measuredAt = now;
     const statistics = this.provider.statistics();
-    return this.#bytes = usedBytes(statistics) + statistics.waitingBytes;
+    return this.#bytes = usedBytes(statistics) + statistics.waitingBytes - this.spareBytes();
   }
 }

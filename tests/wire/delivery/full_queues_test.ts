@@ -114,6 +114,18 @@ inMemory("D8.70 a connected client that has stopped reading counts as absent", a
   assert.deepEqual(Object.keys(losses(house).causes), ["storage_full"]);
 });
 
+inMemory(
+  "a long queue leaves room for optional data, and a full channel does not",
+  async (house) => {
+    await absent(house, "x");
+    await send(house, "x", 200);
+    assert.equal(house.broker.optionalSpace.take(1_000), true);
+    await fill(house, "log/x");
+    await house.time.pass(1_000);
+    assert.equal(house.broker.optionalSpace.take(1_000_000), false);
+  },
+);
+
 overBoth("D8.70 a large message finds room at once", {
   ...BOUNDED,
   providerKeys: "max_bytes: 16MiB",
