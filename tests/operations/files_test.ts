@@ -106,7 +106,7 @@ Deno.test("acl: what one user may do, the pattern that decided, and the client i
 Deno.test("config: resolved, with defaults, in the file's own spelling, and where a channel stands", () => {
   const route = new ConfigRoute(LOADED.settings);
   const whole = JSON.parse(text(route.answer(new URLSearchParams())));
-  assert.deepEqual(Object.keys(whole).sort(), ["broker", "channels"]);
+  assert.deepEqual(Object.keys(whole).sort(), ["alerts", "broker", "channels"]);
   assert.equal(whole.broker.operations.min_scrape_interval, "60s");
   assert.equal(whole.broker.limits.max_connections, 10000);
   assert.equal(whole.broker.mqtt.listen.tcp[1].password_file, "/own");

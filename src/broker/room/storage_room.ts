@@ -24,7 +24,8 @@ export class StorageRoom {
     if (this.#stopped) return -Infinity;
     if (this.#used === undefined) {
       const statistics = this.provider.statistics();
-      this.#used = usedBytes(statistics) + statistics.waitingBytes;
+      const { waitingBytes, waitingEntries } = statistics;
+      this.#used = usedBytes(statistics) + this.provider.footprint(waitingBytes, waitingEntries);
     }
     return this.#used - share * (this.maxBytes ?? Infinity);
   }

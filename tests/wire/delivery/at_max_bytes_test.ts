@@ -82,7 +82,7 @@ for (const interval of INTERVALS) {
     }
     await published(sensor, "status/last", "last", { qos: 0 });
     for (const client of [panel, member]) await taken(client, "status/last", "last");
-    assert.equal(server.broker.retained.size(), 0);
+    assert.deepEqual(server.sql("SELECT topic FROM latest_values WHERE topic LIKE '%/oven'"), []);
   });
 }
 
@@ -137,7 +137,7 @@ Deno.test("D8.21 a QoS 0 Will that waits for room reaches an AMQP queue once", a
   await server.reload({ channels: "history: {type: append, retention_bytes: 64KiB}" });
   await until("the Will to be stored", async () => {
     await server.time.pass(1_000);
-    return server.broker.retained.size() === 1;
+    return server.sql("SELECT 1 FROM latest_values WHERE topic = 'status/oven'").length === 1;
   });
   assert.equal((await reader.drain("status")).length, 1);
 });

@@ -1,11 +1,12 @@
 /** A value that is written again, because its copy found the broadcast log full, keeps its place. */
 import assert from "node:assert/strict";
 import { type PublishEntry, StorageFailure } from "../../../src/storage/contract.ts";
+import { NO_PROPERTIES } from "../../../src/storage/record.ts";
 import { durableOn, left, readerOn, taken } from "../../support/clients.ts";
 import { type House, rules } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
-/** A publish, or what the provider does with the oldest write that waits. */
+/** A publish that awaits no answer, or what the provider does with the oldest write that waits. */
 type Step = { qos: 0 | 1; code?: number } | "full" | "stored";
 
 const [OWED, UNOWED, REFUSED] = [{ qos: 1 }, { qos: 0 }, { qos: 1, code: 0x97 }] as const;
@@ -18,26 +19,35 @@ function endsOn(last: number, ...steps: Step[]) {
     for (const topic of [`plain/${++topics}`, `values/${topics}`]) {
       const away = await durableOn(house, topic, `$share/g/${topic}`);
       await left(away);
-      using writer = await house.client({ clientId: "" });
+      const codes: Promise<number>[] = [];
       const provider = house.providers.get("store")!;
       const { submit } = provider;
       const waiting: PublishEntry[] = [];
       provider.submit = (entry) => void waiting.push(entry);
-      let packetId = 0;
       for (const step of steps) {
         if (step === "full") waiting.shift()!.settled(new StorageFailure("full", "no room"));
         else if (step === "stored") submit(waiting.shift()!);
         else {
           const before = waiting.length;
-          const payload = `${++packetId}`;
-          await writer.publish({ topic, payload, qos: step.qos, retain: true, packetId });
+          const payload = new TextEncoder().encode(`${codes.length + 1}`);
+          const request = {
+            topic,
+            payload,
+            qos: step.qos,
+            retain: true,
+            properties: NO_PROPERTIES,
+          };
+          const { promise, resolve } = Promise.withResolvers<number>();
+          const answered = (_token, refusal) => resolve(refusal?.code ?? 0);
+          house.broker.publisher.publish(request, "", { unconfirmed: true, answered }, 0);
+          codes.push(promise);
           await until("its write", () => waiting.length > before);
         }
       }
       provider.submit = submit;
       waiting.forEach(submit);
       for (const [i, { qos, code }] of steps.filter((step) => typeof step !== "string").entries()) {
-        if (qos > 0) await writer.expectPuback(i + 1, code);
+        if (qos > 0) assert.equal(await codes[i], code ?? 0);
       }
       using reader = await readerOn(house, "", topic);
       assert.ok((await taken(reader, topic, `${last}`)).retain);

@@ -119,10 +119,11 @@ inMemory(
   async (house) => {
     await absent(house, "x");
     await send(house, "x", 200);
-    assert.equal(house.broker.optionalSpace.take(1_000), true);
+    const { room } = house.broker.peers.reports;
+    assert.equal(room.take(1_000), true);
     await fill(house, "log/x");
     await house.time.pass(1_000);
-    assert.equal(house.broker.optionalSpace.take(1_000_000), false);
+    assert.equal(room.take(1_000_000), false);
   },
 );
 
