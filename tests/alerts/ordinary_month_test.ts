@@ -22,6 +22,8 @@ roles:
     - {channel: events, allow: [read, write]}
     - {channel: state, allow: [read, write]}
     - {channel: log, allow: [read, write]}
+    - {channel: badges, allow: [read, write, delete]}
+    - {channel: jobs, allow: [write, consume]}
     - {channel: jobs__dlq, allow: [read]}
 `;
 
@@ -29,6 +31,7 @@ const channels = (eventDays: number) => `
 log: {type: append}
 jobs: {type: queue}
 state: {type: latest, retention_period: 5d}
+badges: {type: latest}
 events: {type: append, retention_period: ${eventDays}d, retention_bytes: 64KiB}`;
 
 const tables = (columns: string) => `
@@ -125,6 +128,7 @@ async function passDay(site: BackedUpSite, hook: Receiver, day: number): Promise
   await visitOfPanel(site, day);
   await visitsOfReaders(site, day);
   await visitsOfOthers(site, day);
+  await visitsOfWorkers(site, day);
   // A problem becomes an alert at once, after a minute or after an hour.
   for (const ms of [3 * SECOND, MINUTE, 3 * SECOND, HOUR, 3 * SECOND, MINUTE, 3 * SECOND]) {
     await site.time.leap(ms);
@@ -187,6 +191,28 @@ async function visitsOfOthers(site: BackedUpSite, day: number): Promise<void> {
   await dashboard.subscribe({ subscriptions: [{ filter: "#", qos: 1 }] });
   await dashboard.expectSuback(1, [day < 19 ? 1 : 0x87]);
   await left(dashboard);
+}
+
+/** A command and a job expire unread, a badge is deleted, and a client lets its own session end. */
+async function visitsOfWorkers(site: BackedUpSite, day: number): Promise<void> {
+  const brief = { properties: { messageExpiry: 30 } };
+  using guest = await connected(site, `guest${day}`, { sessionExpiry: 600 });
+  await subscribed(guest, "news");
+  await left(guest);
+  if (day === 1) {
+    for (const filter of ["badges/#", "log/valve"]) {
+      using door = await connected(site, filter);
+      await subscribed(door, filter);
+      await left(door);
+    }
+  }
+  await site.publish(
+    ["news", day],
+    ["log/valve", "open", brief],
+    ["jobs/print", day, brief],
+    [`badges/${day}`, "valid"],
+    [`badges/${day - 1}`, ""],
+  );
 }
 
 /** The card loses the page that tells this database from others, and one that a start reads. */

@@ -23,6 +23,13 @@ Deno.test("the least configuration has every default of the table", () => {
   assert.deepEqual(rest, {
     file: FILE,
     brokerId: "b",
+    alerts: {
+      broker: true,
+      isImplied: true,
+      outageGraceMs: undefined,
+      repeatIntervalMs: undefined,
+      rules: [],
+    },
     logLevel: "info",
     pidFile: undefined,
     standby: false,

@@ -31,7 +31,7 @@ const CASES: Record<string, readonly [text: string, finding: RegExp]> = {
     channels('a: {type: apend, filter: "x,y:z\u00a0"} # see,also:this'),
     /is not a channel type/,
   ],
-  "a route for $SYS": [route("$SYS/#"), /can never match/],
+  "a route for $SYS": [route("$SYS/broker/#"), /can never match/],
   "a route for $share": [route("$share/g/a/#"), /can never match/],
   "a route for control topics": [route("$saguin/#"), /can never match/],
   "a route deeper than any topic": [route("+/".repeat(201) + "#"), /never match.*max_topic_levels/],

@@ -116,6 +116,7 @@ Deno.test("config: resolved, with defaults, in the file's own spelling, and wher
     storage: "ram",
     retention_period: "90s",
     deletion_retention_period: "1d",
+    deliver_expired: false,
     configured_in: "/more.yaml",
   });
   assert.equal(whole.channels.events.storage, "disk");

@@ -131,5 +131,6 @@ function addPhone(site: SiteFiles, url: string): void {
   const present = phoneBridgeOf(configuration);
   if (present !== undefined) return site.main.set(["bridges", present.name, "peer"], url);
   const name = freeName("phone", configuration.bridges.map(({ name }) => name));
-  site.main.addMissing([], `bridges:\n${phoneBridge(url, name)}`);
+  // Naming `broker` puts the new key behind it, as in a new site's file.
+  site.main.addMissing([], `broker: {}\nbridges:\n${phoneBridge(url, name)}`);
 }

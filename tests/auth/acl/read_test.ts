@@ -131,7 +131,6 @@ const REFUSED_RULES: readonly Refusal[] = [
     "{topic: $share/g/x, allow: [read]}",
     '.topic "$share/g/x" is under $share, which no topic rule',
   ],
-  ["{topic: $SYS/#, allow: [read]}", '.topic "$SYS/#" is under $SYS, which no topic rule opens'],
   // The broker's own.
   [
     "{broker: session, allow: [disconnect]}",

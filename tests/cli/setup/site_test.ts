@@ -67,8 +67,8 @@ Deno.test("folders and URLs stay text, and a later flag changes only its own lin
 Deno.test("all providers that share the backup folder move with it", () => {
   const site = (backupDir: string) =>
     siteText({ ...PLAIN, backupDir }).replace("    providers:", "    default: disk\n$&").replace(
-      "\nalerts:",
-      `      second: {backup_dir: ${backupDir}}\n      third: {backup_dir: /own}\n$&`,
+      /backup_may_fail.*\n/,
+      `$&      second: {backup_dir: ${backupDir}}\n      third: {backup_dir: /own}\n`,
     );
   assert.equal(changedSite(site("/b"), { ...PLAIN, backupDir: "/c" }), site("/c"));
 });
@@ -141,11 +141,10 @@ Deno.test("backups move in an included file, and the other files stay", () => {
   ]);
 });
 
-Deno.test("only --phone switches the broker's alerts on, and only if the file does not set them", () => {
+Deno.test("--phone leaves the broker's alerts as the file sets them", () => {
   const alerts = (text) => load(text).settings.at("alerts.broker")?.value;
   const without = `bridges:\n${phoneBridge(ALL.phone)}\n`;
   assert.equal(alerts(changedSite(without, ALL)), true);
-  assert.notEqual(alerts(changedSite(without, PLAIN)), true);
   assert.equal(alerts(changedSite("alerts: {broker: false}", ALL)), false);
 });
 

@@ -169,6 +169,10 @@ export class Run implements AsyncDisposable {
     setClock(this, this.clockShiftMs / 60_000);
   }
 
+  hasExpired({ expiresAt = Infinity }: Message): boolean {
+    return expiresAt <= this.clockShiftMs;
+  }
+
   async kill(): Promise<void> {
     this.ledger.step("SIGKILL");
     this.#stopping = true;

@@ -28,7 +28,6 @@ export class BackedUpSite extends InProcessServer {
   constructor(options: ServerOptions = {}) {
     super({
       channels: "log: {type: append}",
-      alerts: "broker: true",
       spawn: onThisThread,
       ...options,
     });

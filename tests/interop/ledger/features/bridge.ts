@@ -62,6 +62,7 @@ export const bridge: Feature = {
     const destination = run.ledger.destination({
       name: "the peer",
       takes: ({ stream }) => areas.includes(stream.area) && !stream.bridged,
+      owes: (message) => !run.hasExpired(message),
       ordered: true,
       once: true,
       dropMetric: "saguin_bridge_unsent_total",

@@ -11,6 +11,6 @@ export const orders: Feature = {
   configure: (run) => run.set("channels.orders", { type: "append" }),
   async start(run) {
     const { terms } = (await addReader(run, "orders-1", [area], 1)).reading.destination;
-    terms.owes = ({ expiresAt = Infinity }) => expiresAt > run.clockShiftMs;
+    terms.owes = (message) => !run.hasExpired(message);
   },
 };
