@@ -45,6 +45,12 @@ routes:
 
 /** What the operator does, or what happens, in the morning of a day. */
 const EVENTS: Record<number, (site: BackedUpSite) => Promise<unknown>> = {
+  // The old database has abandoned sessions with messages, whose expiry would be a true loss.
+  2: async (site) => {
+    for (const client_id of ["reader", "member", "listener"]) {
+      assert.equal(await site.act("forget-session", { client_id }), 200);
+    }
+  },
   3: (site) => site.restart(),
   5: async (site) => assert.ok(await site.reload({})),
   7: async (site) => assert.ok(await site.reload({ channels: channels(6) })),

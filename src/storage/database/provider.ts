@@ -120,7 +120,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
   failing = false;
-  #lastFailure = { at: -Infinity, publishes: 0 };
+  #failedAt = -Infinity;
   refusedWrites = 0;
   writeWatcher: WriteWatcher | undefined;
   roomKeeper: WriteWatcher | undefined;
@@ -241,16 +241,14 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   }
 
   /**
-   * Only the first failure of an outage is logged. A full disk still takes small writes in its reserve,
-   * so those end the outage only if no failure follows soon. A stored publish ends it at once.
+   * Only the first failure of an outage is logged. A full disk still takes small writes, such as an
+   * alert's, so a commit ends the outage only if no failure follows soon.
    */
   protected notWritten(text: string): void {
     this.failures++;
-    const last = this.#lastFailure;
-    const now = { at: this.clock.monotonic(), publishes: this.deps?.writes.entries ?? 0 };
-    const goesOn = this.failing ||
-      now.publishes === last.publishes && now.at - last.at < SAME_OUTAGE_MS;
-    this.#lastFailure = now;
+    const now = this.clock.monotonic();
+    const goesOn = this.failing || now - this.#failedAt < SAME_OUTAGE_MS;
+    this.#failedAt = now;
     this.failing = true;
     if (goesOn) return;
     this.log.error("storage cannot be written; what is published to it is refused", {
