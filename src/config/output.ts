@@ -7,6 +7,7 @@ import type { SecretValues } from "../platform/text/secret_values.ts";
 import { visible } from "../platform/text/visible.ts";
 import { isSaved } from "./edits/saved.ts";
 import { asYaml } from "./values/kinds.ts";
+import { hasOwnAlerts } from "./resolve/alerts.ts";
 import type { Block, Setting, Settings } from "./settings.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { headed, INDENT, yamlKey } from "./yaml/text.ts";
@@ -24,6 +25,8 @@ function blockLines(block: Block, schema: SchemaNode, root: Settings): string[] 
       continue;
     }
     const under = block.blocks.get(name);
+    // A file with the key `alerts` accepts subscriptions to all of `$SYS`, so it must not gain it.
+    if (under?.path === "alerts" && !hasOwnAlerts(root)) continue;
     if (under !== undefined && isSaved(root, under)) continue;
     if (under !== undefined) lines.push(...headed(`${name}:`, blockLines(under, child, root)));
     else if (block.lists.has(name)) {
