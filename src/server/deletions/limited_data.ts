@@ -164,7 +164,9 @@ function ofLog(channel: LimitedLog, provider: Provider): LimitedData {
     bytes: () => store().bytes(),
     // A channel that retention keeps below its `max_bytes` may always be close to them.
     room: ({ retentionBytes: kept = Infinity }) =>
-      kept < maxBytes ? undefined : { size: maxBytes, free: maxBytes - store().bytes() },
+      kept < maxBytes || maxBytes === Infinity
+        ? undefined
+        : { size: maxBytes, free: maxBytes - store().bytes() },
   };
 }
 
