@@ -116,6 +116,11 @@ export class SqliteTransactions {
     this.#limitTo(Math.min(this.#bound.publish + pages, this.#bound.total), "none");
   }
 
+  /** Allows what the disk and its reserve can hold, whatever `max_bytes` says. */
+  ignoreBound(): void {
+    this.#limitTo(MOST_PAGES, "all");
+  }
+
   #limitTo(bound: number, ofDisk: ReserveShare): void {
     const disk = this.#disk[ofDisk];
     this.#boundInForce = bound < MOST_PAGES && bound <= disk ? bound : undefined;

@@ -170,7 +170,8 @@ export class SqliteWriter {
         return this.#attempt(() => this.#disk.adjust());
       case "addStores":
         return this.#attemptTwice(() => {
-          const added = addStores(this.#database, this.#channels, request.stores);
+          const transact = <T>(work: () => T) => this.#transactBeyondBound(work);
+          const added = addStores(this.#database, this.#channels, request.stores, transact);
           this.#reads = new SqliteReads(
             this.#database,
             this.#channels.all().map(({ name }) => name),
@@ -542,6 +543,15 @@ export class SqliteWriter {
         if (!this.#recovers(this.#fail(error), usesReserve ? "all" : "none", attempts)) throw error;
       }
     }
+  }
+
+  /** A start cannot do without the broker's own stores, and a file that is full may lack some. */
+  #transactBeyondBound<T>(work: () => T): T {
+    const unbounded = () => {
+      this.#transactions.ignoreBound();
+      return work();
+    };
+    return this.#transact(unbounded, true, new Set());
   }
 
   #removeBesideDamage(write: Removal, touched: Set<StoredChannel>): unknown {
