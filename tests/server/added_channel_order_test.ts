@@ -154,3 +154,19 @@ for (const way of ["reload", "restart"]) {
     await nothingBeforeMarker(valve, writer, "garden/rain");
   });
 }
+
+Deno.test("D11.47 a retained message that a restart moves into a channel does not follow a newer one in flight", async () => {
+  await using server = await InProcessServer.start({ channels: ELSEWHERE });
+  {
+    using valve = await connect(server, "valve");
+    await subscribed(valve, VALVE);
+    await publish(server, ["open"], { retain: true });
+    await server.time.pass(1_000);
+    await publish(server, ["close"]);
+    assert.deepEqual([await valve.next(), await valve.next()].map(text), ["open", "close"]);
+    await left(valve);
+  }
+  await change(server, "restart", `${ELSEWHERE}\naudit: {type: latest, filter: garden/#}`);
+  using valve = await connect(server, "valve");
+  await gets(server, valve, ["open", "close"]);
+});

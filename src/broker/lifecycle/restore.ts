@@ -255,14 +255,16 @@ export class Restoration {
       : [this.sessions.registry.get(onlyFor)];
     const channel = this.deps.routes.holder(message.topic);
     for (const session of concerned) {
-      if (session === undefined || sentToSessions.has(session)) continue;
-      if (offset < this.#sessions.get(session)! || !owed(session, record)) continue;
-      const reader = logReaders.of(session)!;
-      if (onlyFor === "") reader.restore(entry);
-      else reader.oweCopy(entry);
+      if (session === undefined) continue;
+      const isSent = sentToSessions.has(session);
+      if (!isSent && (offset < this.#sessions.get(session)! || !owed(session, record))) continue;
       if (channel !== undefined && channel.kind !== "queue") {
         olderMessagesOf(channel, this.context).restored(session, record);
       }
+      if (isSent) continue;
+      const reader = logReaders.of(session)!;
+      if (onlyFor === "") reader.restore(entry);
+      else reader.oweCopy(entry);
       if (reader.excess > 0) this.#noteExcess(session, session.lifetime.awaySince, message);
       owers++;
     }

@@ -95,10 +95,9 @@ export class OlderMessages {
     this.#queues.set(group, group.watchQueued());
   }
 
-  /** Takes a broadcast of one of the channel's topics, which a start has put into a session's queue. */
+  /** Takes a broadcast of one of the channel's topics, which a start has put into a session's queue or window. */
   restored(session: Session, { offset, message }: StoredRecord): void {
-    const log = logReaders.of(session)!;
-    this.#queues.set(session, () => log.hasSent(offset + 1));
+    this.#queues.set(session, () => logReaders.of(session)?.hasSent(offset + 1) ?? true);
     if (this.channel.kind !== "latest" || message.retain) return;
     this.#hadQueued.add(session);
     this.#queuedAt.set(message.topic, message.timestamp);
