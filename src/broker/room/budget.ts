@@ -33,6 +33,9 @@ const FREE_AT_ONCE_BYTES = 64 * 1024;
 /** The memory that a message on disk takes for its places in a queue and in the log. */
 const STORED_MESSAGE_BYTES = 70;
 
+/** A client that acknowledges in batches asks for room again within this time. */
+const LACK_LASTS_MS = 60_000;
+
 /** Cutting all queues to this part of the largest is cheaper than a search for each message. */
 export const CUT_TO = 15 / 16;
 
@@ -56,6 +59,8 @@ export class RoomBudget {
   /** What loans have gained beyond their part of the disk. It is negative if more has been recalled. */
   #owedToDisk = 0;
   #storage: StorageRoom | undefined;
+  /** The monotonic time at which `storedSize` last kept a window from growing. */
+  #storageLackedAt = -Infinity;
   #timer: Timer | undefined;
 
   constructor(
@@ -97,6 +102,16 @@ export class RoomBudget {
    */
   get storedSize(): number {
     return Math.max(0, -(this.#storage?.beyond(1 / 2) ?? -Infinity));
+  }
+
+  /** True if a window has lately wanted more than `storedSize`. */
+  get windowLacksStorage(): boolean {
+    return this.clock.monotonic() - this.#storageLackedAt < LACK_LASTS_MS;
+  }
+
+  /** Call it when a window of stored messages may not borrow. */
+  refusedStoredWindow(): void {
+    if (this.storedSize < this.sizeInMemory) this.#storageLackedAt = this.clock.monotonic();
   }
 
   /** The most that one queue may borrow. */

@@ -329,6 +329,7 @@ export class Outbox implements BurstReader {
     if (used < batches && this.#batches.allows(window.size + 1, window.bytes + bytes)) {
       const size = Math.min(room.sizeInMemory, isStored ? room.storedSize : Infinity);
       if (withinLimit || room.windowBytes + bytes <= BUDGET_FOR_WINDOWS * size) return true;
+      if (isStored) room.refusedStoredWindow();
     }
     this.#batches.full(room.clock.monotonic());
     return false;

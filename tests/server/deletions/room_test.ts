@@ -4,6 +4,7 @@ import { APPLIED_LIMITS } from "../../../src/storage/notes/broker_kinds.ts";
 import { NoteStore } from "../../../src/storage/notes/store.ts";
 import { BUCKET } from "../../../src/storage/tables/figures.ts";
 import { subscribed } from "../../support/clients.ts";
+import { acknowledge } from "../../support/numbered.ts";
 import { freePort } from "../../support/ports.ts";
 import { DAY, HOUR, SECOND } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
@@ -234,9 +235,9 @@ Deno.test("after a long gap nothing yields for a day, unless a publish would be 
   await site.burst("log", 500);
 });
 
-Deno.test("old data makes room for the queue of an absent session", async () => {
+Deno.test("old data stays while the queue of an absent session has room", async () => {
   await using site = await RoomSite.start({ providerKeys: "max_bytes: 12MiB" });
-  await site.burst("log", 250, 30 * KIB);
+  await site.burst("log", 200, 30 * KIB);
   await site.run(8 * DAY);
   const session = {
     clientId: "valve",
@@ -253,6 +254,28 @@ Deno.test("old data makes room for the queue of an absent session", async () => 
     await site.run(10 * SECOND);
   }
   assert.deepEqual(await site.problems("subscriber_loss"), []);
+  assert.equal(site.count("log"), 200);
+  assert.deepEqual(await site.told(), []);
+});
+
+Deno.test("old data makes room for the window of a reader that acknowledges in batches", async () => {
+  await using site = await RoomSite.start({ provider: "memory", providerKeys: "max_bytes: 12MiB" });
+  await site.burst("log", 220, 30 * KIB);
+  await site.run(8 * DAY);
+  const session = { level: 4, clientId: "telegraf", cleanStart: false, keepAlive: 600 };
+  using client = await WireClient.connected(site.port, session);
+  await subscribed(client, "metric/#");
+  await site.burst("metric", 300, 4 * KIB);
+  const window = [];
+  for (let before = -1; window.length > before;) {
+    before = window.length;
+    await site.run(SECOND);
+    await client.pingreq();
+    for (let packet; (packet = await client.next()).type !== "pingresp";) window.push(packet);
+  }
+  assert.deepEqual(await site.told(), []);
+  await acknowledge(client, window);
+  await until("old data to go", () => site.run(SECOND).then(() => site.count("log") < 220));
   assert.match(`${await site.told()}`, /Sessions' queues need room/);
 });
 

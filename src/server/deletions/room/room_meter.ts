@@ -120,10 +120,10 @@ export class RoomMeter {
     }
   }
 
-  /** A session's queue borrows only what is free below half of `max_bytes`, and as much as it holds. */
+  /** A window grows only into what is free below half of `max_bytes`, and its reader falls behind without. */
   *#ofQueues(free: number): Iterable<RoomBound> {
-    const { provider, broker: { configuration, context: { limits } } } = this;
-    if (!limits.borrowQueueRoom || configuration.session.storage !== provider.name) return;
+    const { provider, broker: { configuration, context: { limits, bursts } } } = this;
+    if (!bursts.room.windowLacksStorage || configuration.session.storage !== provider.name) return;
     const queued = provider.append(BROADCAST_LOG).bytes();
     if (queued > HEADROOM * limits.sessionQueueBytes) {
       yield { cause: "queues", free, headroom: 2 * queued };
