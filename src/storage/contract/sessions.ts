@@ -201,7 +201,7 @@ export interface SessionPage {
   readonly after?: string;
 }
 
-/** With `reserve`, a new session may use what `max_bytes` keeps for freeing storage. */
+/** With `reserve`, a session may use what `max_bytes` keeps for freeing storage. */
 export type SessionRoom = "reserve";
 
 export interface SessionStore {
@@ -245,6 +245,7 @@ export interface SessionStore {
     record: SessionRecord,
     priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
+    room?: SessionRoom,
   ): Promise<void>;
   /** The cost does not depend on how many other subscriptions the session has. */
   resubscribe(change: SubscriptionChange, priority: Priority): Promise<void>;

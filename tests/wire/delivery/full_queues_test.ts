@@ -8,8 +8,9 @@ import {
   readerOn,
   subscribed,
   taken,
+  takenAll,
 } from "../../support/clients.ts";
-import { House, overBoth, testsWith } from "../../support/house.ts";
+import { House, overBoth, testsWith, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import {
   absent,
@@ -21,6 +22,7 @@ import {
   PICTURE,
   send,
 } from "../../support/waiting_readers.ts";
+import { WireClient } from "../../support/wire.ts";
 
 const BOUNDED = {
   snapshots: true,
@@ -178,4 +180,35 @@ overBoth("a retained message reaches a new subscription although its copy finds 
   await subscribed(client, "state");
   await taken(client, "state", "on");
   await left(client);
+});
+
+for (const [level, filter] of [[5, "x"], [4, "x"], [5, SHARE]]) {
+  const name = `S185 MQTT ${level} resumes with a Will to collect what waits for ${filter}`;
+  overBoth(name, { ...BOUNDED, providerKeys: "max_bytes: 1MiB" }, async (house) => {
+    await absent(house, "x", filter);
+    await absent(house, "idle");
+    await send(house, "x", 2, 10_000);
+    await fill(house, "log/x");
+    const will = { topic: "status", payload: "offline".padEnd(15_000) };
+    // A session that would free nothing must leave the reserve to the others.
+    using idle = await WireClient.open(house.port);
+    const properties = { sessionExpiry: 600 };
+    await idle.connect({ clientId: "idle", cleanStart: false, will, properties });
+    await idle.expectConnack(0x97);
+    using valve = (await durable(house, "x", { level, will })).client;
+    assert.deepEqual((await takenAll(valve, 2)).map(text).map(Number), [0, 1]);
+  });
+}
+
+Deno.test("a full database opens a store that it has never had, as a start must for alerts", async () => {
+  await using house = await House.open({ ...BOUNDED, providerKeys: "max_bytes: 1MiB" });
+  await fill(house, "log/x");
+  const provider = house.broker.providers.get("store");
+  // They need more than the reserve, like a single store in a file whose `max_bytes` was lowered.
+  const names = Array.from({ length: 200 }, (_, n) => `$saguin/new-${n}`.padEnd(500, "x"));
+  await provider.addStores(names.map((channel) => ({ channel, kind: "latest" })));
+  assert.ok(names.every((name) => provider.latest(name).size() === 0));
+  using writer = await house.client();
+  await writer.publish({ topic: "log/x", payload: "x".repeat(PICTURE), qos: 1, packetId: 1 });
+  assert.equal((await writer.expect("puback")).reasonCode, 0x97);
 });

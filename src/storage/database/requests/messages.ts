@@ -150,6 +150,7 @@ export type Write =
   }
   | {
     readonly op: "saveSession";
+    readonly room?: SessionRoom;
     readonly record: SessionRecord;
     readonly found: readonly GroupImage[];
     readonly end: readonly string[];

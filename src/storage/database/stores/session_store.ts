@@ -80,12 +80,13 @@ export class DatabaseSessions implements SessionStore {
     record: SessionRecord,
     priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
+    room?: SessionRoom,
   ): Promise<void> {
     const { found = [], end = [] } = groups ?? {};
     this.onGrowth?.(0);
     return this.writes.write(
       priority,
-      { op: "saveSession", record, found, end },
+      { op: "saveSession", record, found, end, room },
       record.clientId,
     );
   }

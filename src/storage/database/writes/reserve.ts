@@ -56,6 +56,7 @@ export function mayUseReserve(write: Write): boolean {
     case "removeRecords":
       return isNotedDeletion(write);
     case "beginSession":
+    case "saveSession":
       return write.room === "reserve";
     case "amqp":
       return amqpWriteRelieves(write.write);

@@ -104,11 +104,12 @@ export class MemorySessionStore implements SessionStore {
     record: SessionRecord,
     _priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
+    room?: SessionRoom,
   ): Promise<void> {
     const session = this.#sessions.get(record.clientId);
     if (session === undefined) return notHeld(record.clientId);
     const bytes = sessionCharge(record);
-    const refusal = this.#charge(bytes - session.bytes);
+    const refusal = this.#charge(bytes - session.bytes, room);
     if (refusal !== undefined) return refusal;
     this.#countMembers(recordOf(session), -1);
     // A client that reconnects with a smaller Receive Maximum may still have more messages in
