@@ -73,7 +73,8 @@ Deno.test("damage that no read would show", async (t) => {
       ["sqlite_autoindex_queue_items_1", "jobs", /table queue_items/, NONE],
       ["sqlite_autoindex_sessions_1", "away", /table sessions/, NONE],
       ["sqlite_autoindex_records_1", "$saguin/broadcast", /table records/, NONE],
-      ["channels", "latest", /no known type/, NONE],
+      // The store of the alerts is empty, so no entry tells its type.
+      ["channels", "latest", /no known type/, /^table channels: lost 1 row$/],
       ["positions", "mqtt:away", /no position/, /table positions: lost 1 row/],
       ["saguin_subscriptions", "away", /no session/, /saguin_subscriptions: lost 1 row/],
       ["saguin_subscriptions", "news", /checksum/, /saguin_subscriptions: lost 1 row/],

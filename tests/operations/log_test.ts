@@ -185,7 +185,7 @@ Deno.test("what a client is refused over and over fills no disk, and is counted 
   for (let packetId = 1; packetId <= EACH; packetId++) {
     await eve.publish({ topic: "$saguin/nowhere", qos: 1, packetId });
     await eve.publish({ topic: "$saguin/nowhere", qos: 0 });
-    await eve.subscribe({ packetId, subscriptions: [{ filter: "$SYS/#", qos: 1 }] });
+    await eve.subscribe({ packetId, subscriptions: [{ filter: "$SYS/broker/#", qos: 1 }] });
     await eve.expectPuback(packetId, 0x90);
     await eve.expectSuback(packetId, [0x87]);
   }
