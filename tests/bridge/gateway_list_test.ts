@@ -146,17 +146,17 @@ Deno.test("D18.71 a gateway is served and listed while storage refuses its note"
   await untilStored(centre, 1, '"problems":1');
 });
 
-Deno.test("D18.71 the list leaves the last quarter of max_bytes to publishers", async () => {
+Deno.test("D18.71 the list leaves the last eighth of max_bytes to publishers", async () => {
   await using centre = await InProcessServer.start({
     providerKeys: "max_bytes: 4MiB",
     limits: "max_message_size: 128KiB",
     channels: "log: {type: append}",
   });
-  for (let n = 0; n < 31; n++) await centre.publish(["log/a", new Uint8Array(100_000)]);
+  for (let n = 0; n < 36; n++) await centre.publish(["log/a", new Uint8Array(100_000)]);
   using north = await standIn(centre, "north");
   await tell(north);
   await centre.time.pass(SECOND);
-  await until("the warning", () => JSON.stringify(centre.log).includes("three quarters full"));
+  await until("the warning", () => JSON.stringify(centre.log).includes("is nearly full"));
   assert.deepEqual(stored(centre), []);
   assert.equal((await rows(centre)).length, 1);
 });

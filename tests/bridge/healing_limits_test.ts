@@ -71,7 +71,7 @@ Deno.test("D18.20 healing counts an oversized value, and does not download it", 
   assert.deepEqual(await storedAt(gateway, "kept"), ["kept/small=1"]);
 });
 
-Deno.test("D18.20 a deletion is recorded when storage is more than half full", async () => {
+Deno.test("D18.20 a deletion is recorded when storage is nearly full", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
   await using site = await BridgeSite.start({
@@ -81,7 +81,7 @@ Deno.test("D18.20 a deletion is recorded when storage is more than half full", a
     bridges: { up: to(peer, [rule("out", "kept/#")]) },
   });
   await site.bridge();
-  await publish(site, ...numbered(27, () => `log/a=${"x".repeat(100_000)}`));
+  await publish(site, ...numbered(37, () => `log/a=${"x".repeat(100_000)}`));
   await publish(site, retained("kept/badge=valid"), retained("kept/badge="));
   await peer.got("publish", 2);
   await healed(site);

@@ -93,7 +93,7 @@ export class RecordedDeletions {
     const bytes = recordSize(message);
     const fitting = room.take(bytes) ? Infinity : room.reserve / (bytes + ENTRY_OVERHEAD_BYTES);
     if (store.size() >= fitting && !this.#trimIsDue) {
-      return void this.#failed("the provider is more than half full; raise its max_bytes");
+      return void this.#failed("the provider is nearly full; raise its max_bytes");
     }
     // The other half of the reserve takes the deletions until the next trim.
     const most = Math.min(MOST_ENTRIES, Math.ceil(fitting / 2));

@@ -3,6 +3,9 @@ import { type Provider, usedBytes } from "../../storage/contract.ts";
 
 const MEASURED_FOR_MS = 250;
 
+/** Data without a period yields below this part of `max_bytes`, so it keeps no optional data out. */
+const MOST_SHARE = 7 / 8;
+
 /**
  * Decides whether storage has room for optional data, such as the records of deleted values
  * and the list of gateways. Optional data must not fill storage up to `max_bytes`, because
@@ -16,18 +19,17 @@ export class OptionalSpace {
     readonly provider: Provider,
     private readonly maxBytes: number | undefined,
     private readonly clock: Clock,
-    /** What waits for absent subscribers and peers. It yields when storage is full, so it is not counted. */
+    /** What absent subscribers and peers would give up if storage were full, which is not counted. */
     private readonly spareBytes = () => 0,
   ) {}
 
   /**
    * Reserves `bytes` of storage for optional data. Returns false and reserves nothing if storage
-   * would become more than half full.
-   * @param urgent true to raise that limit to three quarters
+   * would become nearly full.
    */
-  take(bytes: number, urgent = false): boolean {
+  take(bytes: number): boolean {
     if (this.maxBytes === undefined) return true;
-    if (this.#used() + bytes > this.maxBytes * (urgent ? 3 / 4 : 1 / 2)) return false;
+    if (this.#used() + bytes > this.maxBytes * MOST_SHARE) return false;
     this.#bytes += bytes;
     return true;
   }
@@ -41,7 +43,7 @@ export class OptionalSpace {
   }
 
   get excess(): number {
-    return this.maxBytes === undefined ? 0 : Math.max(0, this.#used() - this.maxBytes * 3 / 4);
+    return this.maxBytes === undefined ? 0 : Math.max(0, this.#used() - this.maxBytes * MOST_SHARE);
   }
 
   #used(): number {

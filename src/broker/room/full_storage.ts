@@ -45,6 +45,11 @@ export class FullStorage {
     return () => void this.#holders.delete(holder);
   }
 
+  /** The bytes that would be given up if storage were full. */
+  get spareBytes(): number {
+    return this.#holders.values().reduce((sum, each) => sum + Math.max(0, this.#surplus(each)), 0);
+  }
+
   /** Makes room if storage is full. Writes call it, and a start must. */
   review(): void {
     const { provider } = this.storage;
@@ -71,8 +76,8 @@ export class FullStorage {
     if (this.#isFreeing) return;
     this.#isFreeing = true;
     try {
-      for (let held = this.heldBytes; this.#free(nextWriteBytes) && this.heldBytes < held;) {
-        held = this.heldBytes;
+      for (let held = this.#held; this.#free(nextWriteBytes) && this.#held < held;) {
+        held = this.#held;
       }
     } finally {
       this.#isFreeing = false;
@@ -82,8 +87,8 @@ export class FullStorage {
   /** Deleted rows need not free whole pages, and further publishes may have come meanwhile. */
   async #freeMore(): Promise<void> {
     try {
-      for (let held = Infinity; this.heldBytes < held;) {
-        held = this.heldBytes;
+      for (let held = Infinity; this.#held < held;) {
+        held = this.#held;
         await this.#free(0);
       }
     } finally {
@@ -110,8 +115,7 @@ export class FullStorage {
     return holder.heldBytes() - holder.share * (this.storage.maxBytes ?? Infinity);
   }
 
-  /** What all holders take. */
-  get heldBytes(): number {
+  get #held(): number {
     return this.#holders.values().reduce((sum, holder) => sum + holder.heldBytes(), 0);
   }
 }

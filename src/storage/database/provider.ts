@@ -120,7 +120,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
   failing = false;
-  #failedAt = -Infinity;
+  #lastFailure = { at: -Infinity, text: "" };
   refusedWrites = 0;
   writeWatcher: WriteWatcher | undefined;
   roomKeeper: WriteWatcher | undefined;
@@ -242,13 +242,13 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
 
   /**
    * Only the first failure of an outage is logged. A full disk still takes small writes, such as an
-   * alert's, so a commit ends the outage only if no failure follows soon.
+   * alert's, so a commit ends the outage only if the same failure does not follow soon.
    */
   protected notWritten(text: string): void {
     this.failures++;
-    const now = this.clock.monotonic();
-    const goesOn = this.failing || now - this.#failedAt < SAME_OUTAGE_MS;
-    this.#failedAt = now;
+    const [last, at] = [this.#lastFailure, this.clock.monotonic()];
+    const goesOn = this.failing || text === last.text && at - last.at < SAME_OUTAGE_MS;
+    this.#lastFailure = { at, text };
     this.failing = true;
     if (goesOn) return;
     this.log.error("storage cannot be written; what is published to it is refused", {

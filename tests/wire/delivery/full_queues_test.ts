@@ -120,12 +120,12 @@ inMemory(
   "a long queue leaves room for optional data, and a full channel does not",
   async (house) => {
     await absent(house, "x");
-    await send(house, "x", 200);
+    await send(house, "x", 230);
     const { room } = house.broker.peers.reports;
     assert.equal(room.take(1_000), true);
     await fill(house, "log/x");
     await house.time.pass(1_000);
-    assert.equal(room.take(1_000_000), false);
+    assert.equal(room.take(1_000), false);
   },
 );
 

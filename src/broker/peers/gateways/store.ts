@@ -112,7 +112,7 @@ export class GatewayStore {
         const { note, since, isStored } = gateway;
         if (lacksRoom && !isStored) continue;
         const row = notes.row(gatewayTopicOf(note), note, adjustForClockStep(since));
-        if (isStored || this.room.take(recordSize(row.message), true)) {
+        if (isStored || this.room.take(recordSize(row.message))) {
           this.#changed.delete(gateway);
           taken.push(gateway);
           rows.push(row);
@@ -126,6 +126,6 @@ export class GatewayStore {
       }
       for (const gateway of taken) gateway.isStored = true;
     }
-    if (lacksRoom) throw new Error("the provider is three quarters full; raise its max_bytes");
+    if (lacksRoom) throw new Error("the provider is nearly full; raise its max_bytes");
   }
 }
