@@ -44,6 +44,11 @@ export class NoteStore<T> {
     return this.provider.latest(this.kind.store);
   }
 
+  /** A store that was never written needs no read, which spares a start its round trips to a server. */
+  get #isUnused(): boolean {
+    return this.provider.kind === "postgresql" && this.values.next() === 1;
+  }
+
   /**
    * Returns undefined if there is no such note, or if it is garbled.
    * @throws StorageFailure, or an Error for a garbled note that guards rights
@@ -54,6 +59,7 @@ export class NoteStore<T> {
 
   /** Like `read`, but tells a garbled note from an absent one. */
   async find(topic: string): Promise<FoundNote<T> | undefined> {
+    if (this.#isUnused) return undefined;
     const record = await this.values.get(topic).catch((error) => {
       if (!(error instanceof StorageFailure)) throw error;
       return this.values.get(topic);
@@ -75,6 +81,7 @@ export class NoteStore<T> {
 
   /** Yields the notes unparsed, for an owner that passes each to `parse` at its first use. */
   async *records(filter: string, pageNotes = PAGE_NOTES): AsyncGenerator<StoredRecord> {
+    if (this.#isUnused) return;
     // A note with rights is deleted without a marker, so an empty one is garbled.
     const begin = () => this.values.scan(filter, 0, this.kind.guards === "rights");
     const seen = new Set<string>();
