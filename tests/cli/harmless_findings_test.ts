@@ -3,7 +3,7 @@ import { BrokerProcess, configurationText, runToEnd } from "../support/broker_pr
 
 Deno.test("a route that can never match fails the check, and keeps no broker from starting", async () => {
   await using broker = await BrokerProcess.start((place) =>
-    configurationText(place, { ingest: 'routes: ["$SYS/#:t"]' })
+    configurationText(place, { ingest: 'routes: ["$SYS/broker/#:t"]' })
   );
   const { code, stderr } = await runToEnd(["--check-config", broker.configurationPath]);
   assert.equal(code, 1);

@@ -85,8 +85,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
     assert.deepEqual(await numbers(live, sent), all());
     assert.deepEqual(await numbers(member, sent), all());
 
-    // As after a restart, the moved value arrives as a retained message, not as a new publish.
-    assert.equal((await taken(viewer, "state/a", "kept")).retain, true);
+    // The moved value is not repeated, since a newer message without the flag may have followed it.
     await published(publisher, "state/a", "newer");
     await taken(viewer, "state/a", "newer");
     await published(publisher, "jobs/1", "job");

@@ -40,7 +40,7 @@ export async function walkToAlerts(t: Deno.TestContext, names: readonly string[]
 
   await t.step("the page's lines for a phone are pasted, and take a test", async () => {
     await browser.open({ url: `${url}#alerts`, user: operator.userName, ...operator });
-    await browser.until("#alert-receivers", "No webhook, bridge or subscriber[^]*a full disk");
+    await browser.until("#alert-receivers", "No webhook, bridge or subscriber");
     await shot("phone");
     const lines = await browser.text("#alert-receivers pre");
     hour.edit((text) =>

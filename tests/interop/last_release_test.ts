@@ -146,7 +146,8 @@ const EXAMPLES: Record<string, (site: Site) => Promise<void>> = {
 /** Does what the head of the file says to do first. */
 async function siteOfExample(path: string): Promise<Site> {
   const site = new Site();
-  site.configure(released(path));
+  // The changelog says to remove this line.
+  site.configure(released(path).replace(/^ +strict_sparkplug_order: false.*\n/m, ""));
   for (const name of ["annotated.acl.yaml", "fleet-broker.acl.yaml"]) {
     site.write(`${site.root}/${name}`, released(`fixtures/${name}`));
   }

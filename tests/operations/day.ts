@@ -157,7 +157,7 @@ async function traffic(port: number, where: Where, half: number): Promise<void> 
   // Refusals.
   await publisher.publish({ topic: `$saguin/${MARK}`, qos: 1, packetId: 52 });
   await publisher.expectPuback(52, 0x90);
-  await subscribe(publisher, "$SYS/#", 0x87);
+  await subscribe(publisher, "$SYS/broker/#", 0x87);
   for (let i = 0; i < 2; i++) {
     using refused = await WireClient.open(port);
     await refused.connect({ clientId: `${MARK}-\u0001`, userName: MARK });

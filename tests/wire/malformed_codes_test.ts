@@ -231,7 +231,7 @@ rules("malformed input", {
     });
     await client.publish({ topic: "$SYS/x", qos: 1, packetId: 1 });
     assert.deepEqual((await client.expectPuback(1, 0x87)).properties, {});
-    await client.subscribe({ subscriptions: [{ filter: "$SYS/#" }] });
+    await client.subscribe({ subscriptions: [{ filter: "$SYS/broker/#" }] });
     assert.deepEqual((await client.expectSuback(1, [0x87])).properties, {});
     await client.send(new Uint8Array([0xf0, 0]));
     const packet = await client.expect("disconnect");
