@@ -16,6 +16,8 @@ export interface JobSuspicion {
   readonly cuts: number;
   /** The most jobs that a connection may hold while it has this one, which counts too. */
   readonly mostJobs: number;
+  /** True if the job goes out again without a pause after its last loss. */
+  readonly skipsPause: boolean;
 }
 
 /** Identifies one delivery of a job to a worker. Leases are kept in memory only. */

@@ -128,6 +128,42 @@ for (
   });
 }
 
+for (const confirms of [false, true]) {
+  const how = `${confirms ? "after" : "before"} the next PUBACK`;
+  overBoth(
+    `D14.17 a worker that exits after each job, ${how}, loses none`,
+    PLAIN,
+    async (house) => {
+      await written(house, "jobs/x", ...GOOD);
+      for (const [n, payload] of GOOD.entries()) {
+        using worker = await workerOn(house);
+        const job = await taken(worker);
+        assert.deepEqual([text(job), attempt(job)], [payload, n === 0 ? 1 : 2]);
+        await answer(worker, job, "ack");
+        if (n < GOOD.length - 1) await (confirms ? taken(worker) : worker.expectPublish());
+        await sentTo(house, worker);
+        await crash(house, worker);
+      }
+      assert.equal(queueOf(house).store.depth(), 0);
+    },
+  );
+}
+
+Deno.test("D14.17 a job that crashes a worker which was waiting for it gets its pause", async () => {
+  await using house = await House.open(PLAIN);
+  await written(house, "jobs/x", "good");
+  using first = await workerOn(house);
+  await answer(first, await taken(first), "ack");
+  await sentTo(house, first);
+  await written(house, "jobs/x", "poison");
+  await taken(first);
+  await crash(house, first);
+  using second = await workerOn(house);
+  assert.deepEqual(await sentTo(house, second), []);
+  await house.time.pass(5 * SECOND);
+  assert.equal(attempt(await taken(second)), 2);
+});
+
 overBoth("D14.31 an attempt that is given back stays so after a restart", PLAIN, async (house) => {
   await written(house, "jobs/x", "a");
   await written(house, "other/x", "b");

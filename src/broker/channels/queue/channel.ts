@@ -185,10 +185,11 @@ export class QueueChannel implements WorkerEvents {
 
   /** Decides what the end of its worker's connection costs a job. */
   blame(held: LeasedJob, exit: WorkerExit): void {
-    const { acknowledged, offer, worker } = held;
+    const { acknowledged, followsAck, offer, worker } = held;
     const isLoss = exit !== "left" && this.policy.countLostConnections;
     if (this.#dispatch.stopped || !acknowledged && !isLoss) return;
-    held.blame = blameOf(worker.jobs.load.size, exit === "cut" && !acknowledged, offer.suspicion);
+    const mayBeUnseen = exit === "cut" && !acknowledged;
+    held.blame = blameOf(worker.jobs.load.size, { mayBeUnseen, followsAck }, offer.suspicion);
   }
 
   connectionEnded(session: Session): void {
@@ -282,6 +283,7 @@ export class QueueChannel implements WorkerEvents {
   #lease(offer: Offer, worker: Worker): LeasedJob {
     const { ids, clock, counters } = this.context;
     const held = new LeasedJob(offer, ids.token(DELIVERY_ID_BYTES), worker, clock.monotonic());
+    held.followsAck = worker.jobs.ackedInLull === this.#workers.lulls;
     worker.jobs.add(held);
     this.#held.set(held.deliveryId, held);
     if (!worker.acknowledges) worker.jobs.start(held);
@@ -368,6 +370,7 @@ export class QueueChannel implements WorkerEvents {
       this.#outcomes.step("leased a job", held);
     }
     if (verdict !== "untouched") worker.jobs.progressed(held);
+    worker.jobs.ackedInLull = verdict === "ack" ? this.#workers.lulls : undefined;
     this.#endDelivery(held);
     const mayWait = worker.jobs.size === 0 && this.provider.kind !== "memory" &&
       this.highestDelivered + 1 < this.store.next();

@@ -32,6 +32,8 @@ export class LeasedJob {
   counting: Timer | undefined;
   /** Set if the worker's connection has ended, and this job may have been the cause. */
   blame: Blame | undefined;
+  /** True if it was sent as soon as its worker had finished another job. */
+  followsAck = false;
   /** True while a transaction commits the job's acknowledgement. The job cannot time out then. */
   pinned = false;
   /** The time at which the visibility timeout began. It is Infinity until then. */
@@ -145,6 +147,8 @@ export class JobOrder {
 export class HeldJobs {
   size = 0;
   oldest: LeasedJob | undefined;
+  /** `Workers.lulls` when the worker last finished a job on its present connection. */
+  ackedInLull: number | undefined;
   #newest: LeasedJob | undefined;
   /**
    * One timer for the visibility timeouts of all jobs of this worker. It can fire before any job is

@@ -121,7 +121,8 @@ export class JobOutcomes {
     const { offer, offeredAt } = held;
     const { clock } = this.context;
     // The backoff starts when the worker returned the job, or otherwise when it was offered.
-    const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
+    const begin = loss === "return" ? clock.monotonic() : offeredAt;
+    const gapFrom = held.blame?.suspicion.skipsPause ? -Infinity : begin;
     const redelivered = loss === "connection";
     const refund = held.blame?.costsAttempt === false;
     // A worker that returns a job has survived it.

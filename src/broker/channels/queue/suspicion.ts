@@ -25,7 +25,7 @@ const GROUP_DIVISOR = 4;
  */
 const FREE_CUTS = 3;
 
-const NO_SUSPICION: JobSuspicion = { losses: 0, cuts: 0, mostJobs: Infinity };
+const NO_SUSPICION: JobSuspicion = { losses: 0, cuts: 0, mostJobs: Infinity, skipsPause: false };
 
 /** What the end of a worker's connection means for one of its jobs. */
 export interface Blame {
@@ -34,19 +34,30 @@ export interface Blame {
   readonly suspicion: JobSuspicion;
 }
 
-/**
- * @param jobs the number of unfinished jobs of the connection, in all queues
- * @param mayBeUnseen true if the connection was cut before the job's PUBACK
- */
-export function blameOf(jobs: number, mayBeUnseen: boolean, before = NO_SUSPICION): Blame {
+interface LostDelivery {
+  /** True if the connection was cut before the job's PUBACK. */
+  readonly mayBeUnseen: boolean;
+  /** True if the job was sent as soon as its worker had finished another. */
+  readonly followsAck: boolean;
+}
+
+/** @param jobs the number of unfinished jobs of the connection, in all queues */
+export function blameOf(
+  jobs: number,
+  { mayBeUnseen, followsAck }: LostDelivery,
+  before = NO_SUSPICION,
+): Blame {
   const losses = before.losses + 1;
+  // A worker that exits after each job never begins the next. After a pause that job would come second
+  // again, and without one it is the first of the next connection.
+  const skipsPause = followsAck && !before.skipsPause;
   if (jobs === 1) {
     const cuts = before.cuts + Number(mayBeUnseen);
     const costsAttempt = !mayBeUnseen || cuts > FREE_CUTS;
-    return { costsAttempt, suspicion: { ...before, losses, cuts } };
+    return { costsAttempt, suspicion: { ...before, losses, cuts, skipsPause } };
   }
   const mostJobs = losses <= LOSSES_AT_FULL_PREFETCH
     ? Infinity
     : Math.max(1, Math.floor(jobs / GROUP_DIVISOR));
-  return { costsAttempt: false, suspicion: { ...before, losses, mostJobs } };
+  return { costsAttempt: false, suspicion: { ...before, losses, mostJobs, skipsPause } };
 }

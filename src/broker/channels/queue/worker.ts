@@ -209,7 +209,7 @@ export class QueueWorker implements DeliverySource, Worker {
   }
 
   disconnected(): void {
-    this.dismissed = undefined;
+    this.dismissed = this.jobs.ackedInLull = undefined;
     this.#unconfirmed.clear();
   }
 
@@ -235,6 +235,8 @@ export class Workers {
   readonly #unblocked = new Set<QueueWorker>();
   /** The workers whose connections take no other job, so that they can take a suspected one. */
   readonly #reserved = new Set<Worker>();
+  /** How often the queue has had no job for a worker that waited. */
+  lulls = 0;
 
   get(session: Session): QueueWorker | undefined {
     return this.#bySession.get(session);
@@ -295,7 +297,10 @@ export class Workers {
    * Called when this queue has no job to send, so that the sessions' other queues get the slots.
    */
   endTurns(): void {
-    if (this.someIdle) this.endReservations();
+    if (this.someIdle) {
+      this.lulls++;
+      this.endReservations();
+    }
     if (this.#unblocked.size === 0) return;
     for (const worker of this.#unblocked) worker.endTurn();
     this.#unblocked.clear();
