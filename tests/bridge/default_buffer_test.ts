@@ -1,6 +1,7 @@
 /** What a bridge's default buffer takes, and when it gives up room. */
 import assert from "node:assert/strict";
-import { published } from "../support/clients.ts";
+import { published, subscribed } from "../support/clients.ts";
+import { text } from "../support/house.ts";
 import { SECOND } from "../support/server.ts";
 import { FailingGateway } from "./failing_gateway.ts";
 import { numbered, rule, to } from "./sites.ts";
@@ -70,6 +71,38 @@ for (const provider of ["sqlite", "memory"] as const) {
       numbered(12, (n) => `up/${n}=${BULK}`),
     );
     assert.deepEqual(await gateway.server.problems("bridge_loss"), []);
+  });
+
+  Deno.test(`D18.95 full storage still replaces a bridged retained message, in ${provider}`, async () => {
+    await using gateway = await cutOff();
+    const device = await gateway.client();
+    const state = (n: number) => String(n).padEnd(300);
+    const codeOf = async (topic: string, payload: string, retain = false) => {
+      await device.publish({ topic, payload, qos: 1, packetId: 1, retain });
+      return (await device.expect("puback")).reasonCode ?? 0;
+    };
+    const retained = async () => {
+      const reader = await gateway.client();
+      await subscribed(reader, "up/state");
+      return text(await reader.expectPublish());
+    };
+    await gateway.restoreLink();
+    assert.equal(await codeOf("up/state", state(1), true), 0);
+    await gateway.heardUpTo(`up/state=${state(1)}`);
+    await gateway.server.time.pass(3 * SECOND);
+    for (const size of [50_000, 2_000, 100]) while (await codeOf("log/a", "x".repeat(size)) === 0);
+    // The first copies may still fit into a page that has room.
+    for (let n = 2; n <= 40; n++) assert.equal(await codeOf("up/state", state(n), true), 0);
+    assert.deepEqual(
+      await gateway.heardUpTo(`up/state=${state(40)}`),
+      numbered(40, (n) => `up/state=${state(n + 1)}`),
+    );
+    await gateway.cutLink();
+    assert.equal(await codeOf("up/state", state(41), true), 0x97);
+    assert.equal(await retained(), state(40));
+    await published(device, "up/state", state(42), { qos: 0, retain: true });
+    assert.equal(await codeOf("log/a", BULK), 0x97);
+    assert.equal(await retained(), state(42));
   });
 
   Deno.test(`D18.96 the largest default buffer yields its oldest only in full storage, in ${provider}`, async () => {

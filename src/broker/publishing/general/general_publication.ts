@@ -186,7 +186,24 @@ export abstract class GeneralPublication implements Backpressure {
       if (!mayGoAlone || write?.awaited !== true) return this.#together(part, logRow, write);
       this.#noRoomInLog();
     }
-    this.#alone(part, write);
+    if (!this.#mayPart(part)) return this.#alone(part, write);
+    const { home, rows: [value, ...buffered], bytes } = part;
+    this.#alone({ home, rows: [value], bytes: this.bytes }, write);
+    this.#alone({ home, rows: buffered, bytes: bytes - this.bytes }, undefined);
+  }
+
+  /**
+   * Returns true if a retained message is written apart from its copies in default buffers. Full storage
+   * can still replace a value, and the copies can then go past it. QoS 0 can even do without them.
+   */
+  #mayPart({ home, rows }: ProviderRows): boolean {
+    const { required, callback: { joint, markIn } } = this;
+    if (required?.kind !== "retain" || rows[0] !== required || rows.length === 1) return false;
+    // These say that the whole publish is stored, and so does the release of a QoS 2 message.
+    if (joint !== undefined || markIn !== undefined || this.#release !== undefined) return false;
+    const bypasses = bypassesIn(this.accepted.copies, home);
+    return bypasses?.length === rows.length - 1 &&
+      (!this.#isAwaited || bypasses.every(({ isOpen }) => isOpen));
   }
 
   #together(part: ProviderRows, logRow: LogRow, write: ValueWrite | undefined): void {
@@ -347,7 +364,8 @@ export abstract class GeneralPublication implements Backpressure {
       const { topic, clientId } = message;
       const passedOn = this.passesOn(this.#failure);
       for (const copies of this.accepted.copies) {
-        const written = this.#written.includes(copies.provider);
+        const written = this.#written.includes(copies.provider) &&
+          !(copies.bypass && copies.provider === this.#bypassed?.home);
         const needsRows = copies.rows.length > 0 && copies.unstored === undefined;
         if (written && copies.permanent && this.#release !== undefined) {
           this.#release.copiedTo.push(copies.provider);

@@ -15,6 +15,7 @@ import { withTakenOffsetAsDamage } from "../bookkeeping/counters.ts";
 import { AlertsShare } from "../space/alerts_share.ts";
 import { DiskRoom } from "../../file/disk_room.ts";
 import { DiskSpace, withRoomToOpen } from "../space/disk_space.ts";
+import { loneValues } from "./lone_values.ts";
 import { SqliteTransactions } from "./transactions.ts";
 import {
   type Failure,
@@ -309,9 +310,13 @@ export class SqliteWriter {
     }
   }
 
-  #publish({ pack }: PackedPublishes): PublishAnswer {
+  /** @param only the rows to write, if the others have found no room */
+  #publish(
+    { pack }: Pick<PackedPublishes, "pack">,
+    only?: ReadonlySet<number>,
+    touched = new Set<StoredChannel>(),
+  ): PublishAnswer {
     const rows = new Unpacker(pack);
-    const touched = new Set<StoredChannel>();
     const bytes = pack.buffer.byteLength + pack.text.length;
     for (let attempts = 0;;) {
       const offsets = new Float64Array(rows.rows);
@@ -322,6 +327,7 @@ export class SqliteWriter {
         this.#transactions.begin();
         const mostPages = this.#alertsShare.beforePublishes();
         for (let i = 0; rows.next(); i++) {
+          if (only?.has(i) === false) continue;
           offsets[i] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);
         }
         this.#rows.flush();
@@ -332,8 +338,14 @@ export class SqliteWriter {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
         if (this.#recovers(fault, "none", attempts++)) continue;
-        if (cannotWrite(error) && !isFull(error)) return { failure, counters: countersOf(touched) };
-        return this.#publishApart(pack, failure, touched);
+        if (only !== undefined || cannotWrite(error) && !isFull(error)) {
+          return { failure, counters: countersOf(touched) };
+        }
+        const lone = failure.kind === "full" && !failure.diskFull && loneValues(rows);
+        if (!lone) return this.#publishApart(pack, failure, touched);
+        const answer = this.#publish({ pack }, lone.values, touched);
+        if (answer.failure !== undefined) return answer;
+        return { ...answer, failures: new Map(lone.others.map((row) => [row, failure])) };
       }
     }
   }
