@@ -1,5 +1,7 @@
 /** What a refill reaches at a restored centre, with and without `resend_lost`. */
 import assert from "node:assert/strict";
+import { CoalescingLog, WRITTEN_AT_ONCE } from "../../src/platform/log/coalescing.ts";
+import { RecordingLog } from "../broker/rig.ts";
 import { InProcessServer, type Sent } from "../support/server.ts";
 import { bridgeTo, caughtUp } from "./linked.ts";
 import { Ear, rule } from "./sites.ts";
@@ -7,7 +9,7 @@ import { Ear, rule } from "./sites.ts";
 const TOPICS = ["log/a", "jobs/a", "state/a", "plain/a"];
 
 /** Sends 1, makes a backup, sends 2, and restores. The gateway is left stopped, with 3 unsent. */
-async function restored(keys: object) {
+async function restored(keys: object, lostJobs = 1) {
   const centre = await InProcessServer.start({
     channels: "log: {type: append}\njobs: {type: queue}\nstate: {type: latest}",
     more: 'ingest: {routes: [{filter: "log/#", table: t}, {filter: "state/#", table: t}, ' +
@@ -23,7 +25,7 @@ async function restored(keys: object) {
   await send("1");
   await caughtUp(gateway);
   centre.sql(`VACUUM INTO '${backup}'`);
-  await send("2");
+  await send("2", [...TOPICS, ...Array(lostJobs - 1).fill("jobs/a")]);
   await caughtUp(gateway);
   await centre.stop();
   await send("3", ["jobs/b", "plain/b"]);
@@ -68,6 +70,20 @@ Deno.test("D18.91 by default a refill reaches only append channels and tables", 
   await caughtUp(gateway);
   assert.deepEqual(sites.jobs(), ["jobs/a=1", "jobs/a=2", "jobs/b=3"]);
   assert.deepEqual(centre.sql("SELECT count(*) FROM t WHERE doc GLOB '*2*'"), [3]);
+});
+
+Deno.test("a refill does not log a line for each job that it leaves out", async () => {
+  await using sites = await restored({}, 40);
+  // A server in the test's process has no such filter before its log.
+  const { log, time } = sites.centre;
+  const written = new RecordingLog();
+  const coalescing = new CoalescingLog(written, time, time);
+  written.enabled = (level) => level !== "debug";
+  log.warn = (msg, fields) => coalescing.warn(msg, fields);
+  await sites.gateway.start();
+  await caughtUp(sites.gateway);
+  const lines = JSON.stringify(written).match(/a refill makes no jobs/g);
+  assert.equal(lines?.length, WRITTEN_AT_ONCE);
 });
 
 Deno.test("with resend_lost: true, a refill makes the lost jobs too", async () => {

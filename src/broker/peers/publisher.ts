@@ -325,7 +325,7 @@ export class PeerPublisher extends Publisher {
     request: RelayedRequest,
   ): Accepted {
     if (channel?.kind === "queue") {
-      const fields = { channel: channel.name, client_id: message.clientId };
+      const fields = { channel: channel.name, client: message.clientId };
       this.context.log.warn(
         "a refill makes no jobs of the records that this broker has lost",
         fields,
