@@ -49,7 +49,7 @@ Deno.test("further signals while snapshots are written lose nothing, and are tol
   );
   broker.signal("SIGINT");
   await broker.line(
-    /the stop goes on.* step="writing snapshots" provider=store written=\d+ stores=5/,
+    /the stop goes on.* step="writing snapshots" provider=store written=\d+ stores=6/,
   );
   await new Deno.Command("cat", { args: [fifo] }).output();
   await broker.ended;

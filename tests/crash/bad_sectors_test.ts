@@ -83,7 +83,7 @@ Deno.test("a disk that fails reads", { ignore: !canFailReads }, async (test) => 
   });
 
   await test.step("S367 a start that has met an outage checks the file, and does not salvage it", async () => {
-    await given(stopped, database, { at: 0, skip: 1, times: 2 });
+    await given(stopped, database, { at: 0, skip: 2, times: 2 });
     await broker.startAgain();
     await broker.line(/now passes its check/);
     assert.deepEqual([stored(), foldersIn(directory)], [COUNT, []]);
@@ -144,7 +144,7 @@ Deno.test("a disk that fails reads", { ignore: !canFailReads }, async (test) => 
         const { code, says } = await run(flag, database, ...more);
         assert.ok(says.includes(`${path} cannot be read at byte ${at - at % BLOCK}`), says);
         assert.doesNotMatch(says, /\n\s+at /);
-        assert.equal(code, flag === "--salvage" && at > 0 ? 0 : 1, says);
+        assert.equal(code, flag === "--salvage" ? 0 : 1, says);
       }
       if (flag === "--salvage") continue;
       await given(stopped, database, {

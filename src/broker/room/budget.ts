@@ -174,12 +174,11 @@ export class RoomBudget {
     return [...this.#borrowers].filter(({ isStored }) => isStored);
   }
 
-  /** A disk that is full of anything but queues costs them nothing. */
   #review(): void {
     this.makeRoom();
     const storage = this.#storage!;
     const lacking = this.#storedBytes > 0 ? storage.lackingOnDisk : 0;
-    if (lacking === 0 || !storage.isMostlyQueues) return;
+    if (lacking === 0) return;
     const wanted = lacking > storage.freeing ? lacking + FREE_AT_ONCE_BYTES : 0;
     const missing = () => wanted - storage.freeing;
     cutLargest(this.#storedLoans, borrowedBy, missing, (loan, to) => loan.recall(to, "disk_full"));

@@ -35,11 +35,6 @@ export class StorageRoom {
     return this.provider.footprint(this.log.store.bytes(), this.log.owed);
   }
 
-  /** True if those queues are most of what is stored. */
-  get isMostlyQueues(): boolean {
-    return this.queuedBytes > usedBytes(this.provider.statistics()) / 2;
-  }
-
   get lackingOnDisk(): number {
     return this.#stopped ? 0 : this.provider.diskRoom?.lacking ?? 0;
   }

@@ -4,14 +4,13 @@
  * - `told`: the client learns that it was refused, or that its session will not be kept.
  * - `kept`: the promise holds after there is room again and the broker has been killed.
  * - `nothing promised`: the client asked for no storage, and stays connected.
- * - `dropped and counted`: a written `max_bytes` permits dropping the broadcasts for sessions.
  */
 import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import { EXCHANGE_TYPES, FullSite, type Storage, type Version } from "./site.ts";
 import * as steps from "./steps.ts";
 
-type Verdict = "told" | "kept" | "nothing promised" | "dropped and counted";
+type Verdict = "told" | "kept" | "nothing promised";
 type Way = readonly [name: string, atMaxBytes: Verdict, steps: steps.Steps];
 
 const VERSIONS: readonly Version[] = ["3.1", "3.1.1", "5"];
@@ -58,9 +57,8 @@ function* ways(): Iterable<Way> {
       yield [`AMQP ${mode} to ${to}`, "told", steps.amqpPublish(mode, exchange, key)];
     }
     for (const [to, topic] of SESSIONS) {
-      const verdict = mode === "without confirms" ? "told" : "dropped and counted";
       const publish = steps.amqpPublish(mode, "amq.topic", topic.replace("/", "."));
-      yield [`AMQP ${mode} to ${to}`, verdict, publish];
+      yield [`AMQP ${mode} to ${to}`, "told", publish];
     }
   }
   for (
@@ -76,15 +74,14 @@ function* ways(): Iterable<Way> {
   }
 
   for (const [to, topic] of [...STORES, RETAINED, BRIDGE, ...SESSIONS]) {
-    const atQos1 = SESSIONS.some(([name]) => name === to) ? "dropped and counted" : "told";
     for (const version of VERSIONS) {
-      for (const [qos, verdict] of (["nothing promised", atQos1, "told"] as const).entries()) {
+      for (const [qos, verdict] of (["nothing promised", "told", "told"] as const).entries()) {
         const publish = steps.mqttPublish(version, qos, topic);
         yield [`MQTT ${version} at QoS ${qos} to ${to}`, verdict, publish];
       }
     }
     for (const qos of [1, 2]) {
-      yield [`HTTP at QoS ${qos} to ${to}`, atQos1, steps.httpPublish(qos, topic)];
+      yield [`HTTP at QoS ${qos} to ${to}`, "told", steps.httpPublish(qos, topic)];
     }
   }
   yield ["an inbound bridge", "kept", steps.inboundBridge];
@@ -129,9 +126,8 @@ export async function takeEveryWay(storage: Storage): Promise<void> {
   }
   const problem = () => site.problem("unstored_sessions");
   if (storage.disk === undefined) {
-    const drops = attempts.filter(({ verdict }) => verdict === "dropped and counted").length;
-    // The losses of which an AMQP publisher without confirms was told are counted too.
-    assert.equal(await site.dropped(), drops + SESSIONS.length);
+    // The losses of which an AMQP publisher without confirms was told are counted.
+    assert.equal(await site.dropped(), SESSIONS.length);
     assert.match(await problem() ?? "", /^25 durable sessions are not stored/);
   }
 

@@ -99,17 +99,6 @@ for (const filter of ["x", SHARE]) {
   });
 }
 
-Deno.test("D8.72 a disk that a channel has filled costs a queue nothing", async () => {
-  await using house = await House.open({ channels: BOUNDED.channels });
-  await absent(house, "x");
-  await send(house, "x", 60);
-  await send(house, "log/x", 100);
-  const value = { free: 0, lacking: 5 * PICTURE };
-  Object.defineProperty(house.providers.get("store"), "diskRoom", { value });
-  await house.time.pass(3_000);
-  assert.equal(await kept(house, "x", 60), 60);
-});
-
 /** Opens a broker whose disk always has so much free that queues may borrow 2 MB of it. */
 async function onSmallDisk(): Promise<House> {
   const house = await House.open();
