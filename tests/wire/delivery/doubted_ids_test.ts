@@ -9,6 +9,7 @@ import { durable, left, publishedTwice, subscribed } from "../../support/clients
 import { openDatabase } from "../../support/database.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { Receiver } from "../../support/receiver.ts";
+import { until } from "../../support/wait.ts";
 
 const CHANNELS = "events: {type: append}\nstate: {type: latest}";
 const SQLITE = { provider: "sqlite", channels: CHANNELS };
@@ -164,8 +165,11 @@ Deno.test("D8.60 a stop that could not store a row is no clean stop", async () =
   await house.time.pass(1_000);
   await house.settled();
   house.providers.values().next().value.sessions().change = () => Promise.reject(new Error("no"));
-  house.faults.refuse("release", "full", 1);
-  await write(house, "plain", "from memory", 1);
+  // A Will that finds no room is sent from memory.
+  const dying = await house.client({ will: { topic: "plain", payload: "from memory", qos: 2 } });
+  house.faults.refuse("submit", "full", 1);
+  dying.close();
+  await until("the Will", () => house.counters.broadcastPublished > 0);
   await device.readAll(() => false);
   assert.equal(device.held.size, 1);
   await house.restart();
