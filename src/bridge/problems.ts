@@ -8,6 +8,9 @@ import { report, withoutNames } from "./report.ts";
 /** When a stall begins to count towards an alert, and when the page shows it. */
 const STALL_MS = { counted: 2_000, shown: 30_000 };
 
+/** A stall that began before the connection is blamed on the outage for this long. */
+const RESUMING_SECONDS = 15;
+
 /** A rate-limited webhook with a backlog has recovered once no request has failed for this long. */
 const RECOVERY_SECONDS = 120;
 
@@ -51,7 +54,13 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
     const text = says("is down: it is still connecting");
     yield { ...doubt("bridge", name, text), alert: { isOutage: true } };
   } else if (bridge.stall.ms >= STALL_MS.counted) {
-    const text = says("is connected but delivers nothing. Check the peer's permissions and log");
+    const isResuming = more.state_seconds < RESUMING_SECONDS &&
+      bridge.stall.ms > 1_000 * (more.state_seconds + 1);
+    const text = says(
+      isResuming
+        ? "has yet to resume sending after an outage"
+        : "is connected but delivers nothing. Check the peer's permissions and log",
+    );
     const problem = (bridge.stall.ms < STALL_MS.shown ? doubt : critical)("bridge", name, text);
     // A silent link looks like this until it times out. If nothing waits, the peer has refused it.
     yield { ...problem, alert: { isOutage: lag > 0 } };
