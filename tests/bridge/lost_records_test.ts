@@ -157,6 +157,7 @@ Deno.test("with resend_lost: false, a problem names the seek, which sends only t
   assert.deepEqual(sites.atCentre(), [...numbers(1, 10), ...numbers(21, 25)]);
   const [problem] = await gateway.problems("bridge");
   assert.match(problem, /^critical: The peer of bridge up has lost acknowledged records of log/);
+  assert.match(problem, /Remove resend_lost: false from the rule, or run/);
 
   assert.equal(await gateway.act("seek-bridge", JSON.parse(problem.match(/{.*}/)![0])), 200);
   assert.equal((await sites.caughtUp()).sent, 5 + 10);

@@ -266,6 +266,11 @@ export class SentStream {
 
   problems(): Iterable<Problem> {
     const names = { bridge: this.rule.deps.settings.name, ...this.#names };
-    return streamProblems(names, this.progress, this.#forgottenBelow);
+    return streamProblems(
+      names,
+      this.progress,
+      this.#forgottenBelow,
+      this.rule.settings.resendLost,
+    );
   }
 }

@@ -4,11 +4,15 @@ import { some } from "../../platform/text/some.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { SentProgress } from "./sent_progress.ts";
 
-/** @param forgottenBelow set if the rule's note was garbled */
+/**
+ * @param forgottenBelow set if the rule's note was garbled
+ * @param resendLost as the rule has it written
+ */
 export function* streamProblems(
   names: { readonly bridge: string; readonly filter: string; readonly channel: string },
   progress: SentProgress,
   forgottenBelow: Offset | undefined,
+  resendLost: boolean | undefined,
 ): Iterable<Problem> {
   const { bridge, channel } = names;
   const { state, notices: { deleted, unknownBelow, salvaged, skippedBelow } } = progress;
@@ -19,6 +23,8 @@ export function* streamProblems(
   if (state.name === "waiting") {
     const remedy = state.loss.needsSeek
       ? "The bridge has been at another peer since, and does not send them by itself. Run"
+      : resendLost === false
+      ? "Remove resend_lost: false from the rule, or run"
       : "Set resend_lost on the rule, or run";
     const text = lost("acknowledged records", `${remedy} ${seekTo(progress.refillFrom)}`);
     yield critical("bridge", bridge, text);
