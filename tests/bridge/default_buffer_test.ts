@@ -122,6 +122,9 @@ for (const provider of ["sqlite", "memory"] as const) {
     assert.ok(came.length >= 20 && lost > 0, `${lost}`);
     assert.deepEqual(came, numbered(came.length, (n) => `up/${lost + n}=${BULK}`));
     const [problem] = await gateway.server.problems("bridge_loss");
-    assert.match(problem, new RegExp(` ${lost} records to a full buffer`));
+    assert.match(problem, new RegExp(` ${lost} records to full storage .max_bytes.$`));
+    const { unsent, last_drop } = await gateway.report();
+    assert.equal(unsent.keep_full, lost);
+    assert.match(last_drop, /storage was at its max_bytes/);
   });
 }

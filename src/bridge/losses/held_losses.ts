@@ -2,7 +2,6 @@ import { Erasures } from "../../broker/erasures.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { BridgeContext } from "../context.ts";
 import type { Readable } from "../outbound/log_source.ts";
-import { causeOfTrimming } from "./log_losses.ts";
 
 /**
  * Tells the losses of one refused topic from the records that had expired or were erased. Such a topic knows
@@ -43,7 +42,7 @@ export class HeldLosses {
     this.#expired -= expired;
     if (!this.isErased) {
       this.gone += records;
-      this.deps.losses.add(causeOfTrimming(this.log), this.topic, records - expired);
+      this.deps.losses.add(this.log.causeOfTrimming(), this.topic, records - expired);
     }
     this.#erasures = erasures;
   }

@@ -7,10 +7,6 @@ import type { LossCause } from "./tally.ts";
 /** A new rule begins at a channel's oldest record, which retention may be about to delete. */
 const NEW_RULE_MS = 60_000;
 
-export function causeOfTrimming({ channel }: Readable): LossCause {
-  return channel.isBuffer ? "buffer" : "retention";
-}
-
 /**
  * Counts each lost record of one rule and log once. The rule's position stays before a loss while the link
  * is down, so every restart would find it again.
@@ -37,7 +33,8 @@ export class LogLosses {
   add(cause: LossCause, offsets: OffsetRanges, atMost = false): void {
     const { filter, deps: { losses, context: { clock } } } = this.rule;
     const found = this.#found;
-    const isEarly = cause === "retention" && found !== undefined && clock.monotonic() < found.until;
+    const isOfChannel = cause === "retention" || cause === "room" && !this.log.channel.isBuffer;
+    const isEarly = isOfChannel && found !== undefined && clock.monotonic() < found.until;
     const lost = subtract(this.settle(offsets), isEarly ? found.offsets : []);
     losses.add(cause, filter, sizeOf(lost), atMost);
   }

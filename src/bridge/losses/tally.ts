@@ -16,7 +16,9 @@ const GROWTH = { factor: 10, afterMs: 60_000 };
 
 const CAUSES = {
   retention: "to a channel's retention",
-  buffer: "to a full buffer or its age limit",
+  buffer: "to a full buffer",
+  storage: "to full storage (max_bytes)",
+  room: "to the deletion of old data whose room was needed",
   damage: "to damaged storage",
   refused: "to the peer's refusal of their size, topic or format",
 };

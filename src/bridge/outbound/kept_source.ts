@@ -19,6 +19,23 @@ const SCAN = { records: 256, bytes: 256 * 1024 };
 /** Where each buffer began when it last gave up room during an outage. All its readers heed that. */
 const yieldedBelow = new WeakMap<AppendStore, Offset>();
 
+const TRIM_REASONS = {
+  buffer: "more waited than the buffer holds",
+  storage: "storage was at its max_bytes, so the default buffer gave up its oldest messages",
+  room: "the room of old messages was needed",
+};
+
+type TrimCause = keyof typeof TRIM_REASONS;
+
+/** Why each buffer was last trimmed in this run. */
+const trimmedFor = new WeakMap<AppendStore, TrimCause>();
+
+function reasonOfTrimming({ settings }: OutboundRule, store: AppendStore): string {
+  if (settings.keep?.written) return "more waited than keep";
+  const cause = trimmedFor.get(store);
+  return cause ? TRIM_REASONS[cause] : "the buffer or its storage had no room before the restart";
+}
+
 /** A stored buffer that keeps a bridge's messages during an outage. */
 interface OutageBuffer {
   readonly store: AppendStore;
@@ -81,8 +98,14 @@ export class KeptSource implements BridgeSource {
       sendsUnflushed: rule.settings.keep?.written === false,
       sendsBelow: () => rule.bypass?.holdsUpFrom ?? Infinity,
       answered: () => rule.bypass?.advance(),
+      causeOfTrimming: () => trimmedFor.get(store) ?? "buffer",
       passed: (position, floor) =>
-        rule.deps.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
+        rule.deps.notSent(
+          "keep_full",
+          rule.filter,
+          reasonOfTrimming(rule, store),
+          floor - position,
+        ),
       passedGap: (start, end) => rule.deps.lostToDamage(rule.filter, end - start),
       lost: (topic, count) =>
         rule.deps.notSent("keep_full", topic, "a parked topic waited too long", count),
@@ -208,8 +231,9 @@ export class KeptSource implements BridgeSource {
     const maxBytes = Math.max(1, Math.floor(store.bytes() * (1 - room / this.footprint)));
     await rule.guarded(`${store.channel} (removal)`, async () => {
       // A write to memory cannot wait, so there is no time to look for expired messages.
-      if (provider.publishAfter === undefined) await store.trim(0n, maxBytes);
-      else await this.#trim(0n, maxBytes);
+      if (provider.publishAfter !== undefined) return await this.#trim("storage", 0n, maxBytes);
+      trimmedFor.set(store, "storage");
+      await store.trim(0n, maxBytes);
     });
     // What was read ahead would wait only in memory, and a crash would lose it long after the cause.
     if (!rule.deps.connected) yieldedBelow.set(store, store.floor());
@@ -240,8 +264,7 @@ export class KeptSource implements BridgeSource {
     if (rule.deps.stopped || keep === undefined || store.floor() === store.next()) return;
     const { retentionBytes } = this.buffer.limits.inBuffer(keep);
     const bytes = keep.store === store.channel ? retentionBytes : undefined;
-    if (keep.written) return void await this.#trim(0n, bytes);
-    await this.#trim(0n, bytes);
+    await this.#trim("buffer", 0n, bytes);
   }
 
   async #trimByAge(periodMs: number, below: Offset): Promise<void> {
@@ -251,10 +274,15 @@ export class KeptSource implements BridgeSource {
     const kept = Math.min(below, await undated.firstKept(store, now, periodMs));
     // A cutoff from before a step back of the clock would delete everything.
     if (context.clock.wall() < now) return;
-    await this.#trim(now - fromMilliseconds(periodMs), undefined, kept);
+    await this.#trim("room", now - fromMilliseconds(periodMs), undefined, kept);
   }
 
-  async #trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<void> {
+  async #trim(
+    cause: TrimCause,
+    before: Nanoseconds,
+    maxBytes: number | undefined,
+    below?: Offset,
+  ): Promise<void> {
     const { store, rule: { deps: { context: { clock } } } } = this;
     const excess = store.bytes() - (maxBytes ?? Infinity);
     // `maxBytes` may be the present size, which the next message would exceed.
@@ -265,7 +293,9 @@ export class KeptSource implements BridgeSource {
     });
     // The clock may have been stepped back during that read.
     if (before > 0n && clock.wall() < before + fromMilliseconds(YIELD_AFTER_MS)) return;
-    if (!this.rule.deps.stopped) await store.trim(before, maxBytes, below);
+    if (this.rule.deps.stopped) return;
+    trimmedFor.set(store, cause);
+    await store.trim(before, maxBytes, below);
   }
 
   /** Finds the expired messages among those that a trim is about to take, since they are no loss. */

@@ -22,7 +22,8 @@ import {
 } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
-import { causeOfTrimming, LogLosses } from "../losses/log_losses.ts";
+import { LogLosses } from "../losses/log_losses.ts";
+import type { LossCause } from "../losses/tally.ts";
 import { HeldTopics } from "./held_topics.ts";
 import type { BridgeLane, Parcel } from "./lane.ts";
 import type { PeerRefusal } from "./parking.ts";
@@ -65,6 +66,8 @@ export interface Readable {
   readonly sendsBelow?: () => Offset;
   /** Called after records have been acknowledged or dropped. */
   readonly answered?: () => void;
+  /** Returns why the log has last lost its oldest records. */
+  readonly causeOfTrimming: () => LossCause;
   /** Called when the records from `position` up to `floor` were deleted before they were read. */
   readonly passed: (position: Offset, floor: Offset) => void;
   /** Called when the records from `start` up to `end` were lost to damage. */
@@ -142,7 +145,7 @@ export class LogSource implements BridgeSource {
       () => filters,
       (position, floor) => {
         log.passed(position, floor);
-        this.losses.addUnread(causeOfTrimming(log), subtract([[position, floor]], this.#hidden));
+        this.losses.addUnread(log.causeOfTrimming(), subtract([[position, floor]], this.#hidden));
       },
       (start, end) => {
         log.passedGap(start, end);
@@ -299,7 +302,7 @@ export class LogSource implements BridgeSource {
 
   #countTrimmed(records: readonly Pick<ReadRecord, "topic" | "offset" | "erasures">[]): void {
     const lost = records.filter(({ topic, offset, erasures }) => !erasures.has(topic, offset));
-    this.losses.add(causeOfTrimming(this.log), rangesOf(lost));
+    this.losses.add(this.log.causeOfTrimming(), rangesOf(lost));
   }
 
   close(): void {

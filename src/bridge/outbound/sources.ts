@@ -143,9 +143,12 @@ function readable(
     start,
     purged: channel.purged,
     perishable: false,
+    causeOfTrimming: () => channel.hasYielded ? "room" : "retention",
     passed: (position, floor) => {
       channel.passed(reader, "bridge", position, floor);
-      const reason = `retention removed records of ${channel.name} before they were sent`;
+      const reason = channel.hasYielded
+        ? `the room of old records of ${channel.name} was needed before they were sent`
+        : `retention removed records of ${channel.name} before they were sent`;
       deps.notSent("retention", filter, reason, floor - position);
     },
     passedGap: (start, end) => {

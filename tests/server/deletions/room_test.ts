@@ -84,6 +84,20 @@ Deno.test("every kind of data without a period outlasts a year while there is ro
   assert.ok(await site.broker.retained.get("set"));
 });
 
+Deno.test("a bridge says that it has lost old records because their room was needed", async () => {
+  const channels = `log: {type: append, filter: up/log/#}\n${KEPT}`;
+  await using site = await RoomSite.start({ ...SMALL, channels, more: bridge() });
+  await site.publish(["up/log/a", "1"]);
+  // What the bridge has read ahead from its buffer can still be sent.
+  for (let n = 0; n < 12; n++) await site.burst("up/plain", 50, 1);
+  await site.run(8 * DAY);
+  await fillTo(site, 0.76);
+  assert.match(
+    `${await site.problems("bridge_loss")}`,
+    /So far: \d+ records to the deletion of old data whose room was needed$/,
+  );
+});
+
 Deno.test("a written period, a written default and a written keep never yield", async () => {
   await using site = await RoomSite.start({
     ...SMALL,
