@@ -70,6 +70,8 @@ export interface BrokerFinding {
   readonly atOnce?: boolean;
   /** True if a lost link explains it, so that it waits for `alerts.outage_grace`. */
   readonly isOutage?: boolean;
+  /** A part of the text. An alert that has fired without it is announced again. */
+  readonly news?: string;
 }
 
 /** A firing alert, with what an operator needs to find its plot. */
@@ -310,14 +312,15 @@ export class Alerts {
     const outages = new Set<string>();
     const firing = new Set(watch.firing().map(({ topic }) => topic));
     for (const topic of this.#unnamed.keys()) if (!firing.has(topic)) this.#unnamed.delete(topic);
-    for (const { kind, subject, text, namingText, atOnce, isOutage } of findings) {
+    for (const { kind, subject, text, namingText, atOnce, isOutage, news } of findings) {
       const topic = ownTopicOf({ kind, subject });
       if (text && texts.get(topic) === undefined) {
         this.#unnamed.set(topic, text);
         if (isOutage) outages.add(topic);
       }
       texts.set(topic, texts.get(topic) ?? namingText ?? text);
-      if (atOnce) events.add(topic);
+      const told = news === undefined ? undefined : watch.find({ topic })?.announced;
+      if (atOnce || told && !`${told.value}`.includes(news!)) events.add(topic);
     }
     for (const device of watch.devices.values()) {
       // What is not known keeps an alert firing, but does not make it fire.

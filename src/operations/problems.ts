@@ -23,6 +23,9 @@ const NEARLY_FULL = 0.85;
 /** Of the room for publishes. A small provider never gets to `NEARLY_FULL`, because of its reserve. */
 const NEARLY_REFUSING = 0.95;
 
+/** Publishes count as refused for so long after a refusal, and while so much of their room stays used. */
+const REFUSING = { ms: 60_000, share: 0.99, words: "publishes are refused" };
+
 /** For this long after a start, what fails only when it is used is not known to be well. */
 const UNTRIED_MS = 60_000;
 
@@ -51,7 +54,7 @@ export class ProblemList {
     const now = clock.monotonic();
     return [
       ...providers.values().flatMap((provider) => this.#ofFailures(provider, now)),
-      ...providers.values().flatMap((provider) => this.#ofSpace(provider)),
+      ...providers.values().flatMap((provider) => this.#ofSpace(provider, now)),
       ...providers.values().flatMap((provider) => this.#ofPositions(provider, now)),
       ...providers.values().flatMap((provider) => this.#ofGarbled(provider, "warning", now)),
       ...ofMemory(),
@@ -143,16 +146,22 @@ export class ProblemList {
     return now - last.since < SHOWN_MS;
   }
 
-  *#ofSpace(provider: Provider): Iterable<Problem | Doubt> {
+  *#ofSpace(provider: Provider, now: number): Iterable<Problem | Doubt> {
     const { name } = provider;
     const most = this.configuration.storage.providers.get(name)?.maxBytes || Infinity;
     const used = usedBytes(provider.statistics());
     const isNearlyFull = used > NEARLY_FULL * most;
     const room = roomForPublishes(most, this.broker.context.limits);
     if (isNearlyFull || used > NEARLY_REFUSING * room) {
+      const refusedAt = this.broker.context.counters.refusedAtBound.get(name);
+      const refuses = refusedAt !== undefined &&
+        (now - refusedAt < REFUSING.ms || used > REFUSING.share * room);
       const text = `Storage ${name} is ${Math.floor(100 * used / most)}% full` +
-        (isNearlyFull ? "" : ", which is nearly all that publishes may use. Raise its max_bytes");
-      yield { ...critical("storage", name, text), alert: { kind: "disk" } };
+        (isNearlyFull ? "" : ", which is nearly all that publishes may use") +
+        (refuses ? `, so ${REFUSING.words}` : "") +
+        (refuses || !isNearlyFull ? ". Raise its max_bytes" : "");
+      const alert = { kind: "disk", ...refuses && { news: REFUSING.words } };
+      yield { ...critical("storage", name, text), alert };
     }
     if (this.disks.folderOf(name) === undefined) return;
     const disk = this.disks.of(name);

@@ -32,6 +32,8 @@ interface ProblemBase extends ProblemName {
   readonly alert?: Partial<ProblemName> & {
     readonly atOnce?: boolean;
     readonly isOutage?: boolean;
+    /** A part of the text. An alert that has fired without it is announced again. */
+    readonly news?: string;
     /** With `atOnce`, each new text is a message. This replaces both texts if they change too often. */
     readonly text?: string;
     /** Is to that `text` what the problem's `namingText` is to its own. */

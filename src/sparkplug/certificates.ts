@@ -149,6 +149,7 @@ function redirect(
     unpromised: callback.unpromised,
     unconfirmed: callback.unconfirmed,
     storesFirst: callback.storesFirst,
+    isOwn: callback.isOwn,
     orderKey: callback.orderKey,
     isAmqp: callback.isAmqp,
     withheld: callback.withheld,

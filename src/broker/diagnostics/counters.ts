@@ -174,6 +174,8 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly controlCharacters = new Sightings();
   /** The monotonic time at which storage may last have turned away a connection or a bridge. */
   shutOutAt = -Infinity;
+  /** The monotonic time at which each provider has last refused a publish at its `max_bytes`. */
+  readonly refusedAtBound = new Map<string, number>();
   readonly waitingClients = new WaitingClients();
   readonly takeovers = new Takeovers();
 

@@ -42,7 +42,11 @@ export class OwnPublish {
   /** Resolves to the refusal, or to undefined once the message is stored. */
   attempt(note: AttachedNote | undefined): Promise<Refusal | undefined> {
     const { promise, resolve } = Promise.withResolvers<Refusal | undefined>();
-    this.#submit(note, { storesFirst: true, answered: (_token, refusal) => resolve(refusal) });
+    this.#submit(note, {
+      isOwn: true,
+      storesFirst: true,
+      answered: (_token, refusal) => resolve(refusal),
+    });
     return promise;
   }
 

@@ -49,6 +49,8 @@ export interface PublishRequest extends Omit<Sending, "arrival"> {
 /** Receives the result once a publish is stored or refused. One object can serve many publishes. */
 export interface PublishCallback {
   readonly isAmqp?: true;
+  /** True if the broker itself publishes. It reports a refusal in its own words. */
+  readonly isOwn?: true;
   /** Names a publisher without a client id, so that its messages wait only for its own earlier ones. */
   readonly orderKey?: symbol | undefined;
   /**

@@ -2,6 +2,8 @@ import { isUtf8 } from "node:buffer";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { appended } from "../../platform/collections/appended.ts";
 import {
+  ChannelFull,
+  isAtBound,
   isOutage,
   isUnavailable,
   type Provider,
@@ -448,7 +450,7 @@ export class Publisher implements Pipeline {
       topic: request.topic,
       address: callback.address,
     };
-    if (refusal !== DROPPED) refusedPublish(this.context, refused, refusal);
+    if (refusal !== DROPPED && !callback.isOwn) refusedPublish(this.context, refused, refusal);
     callback.answered(token, refusal);
   }
 
@@ -498,6 +500,9 @@ export class Publisher implements Pipeline {
     passedOn = false,
   ) {
     this.goingAhead.refused(topic, clientId);
+    if (isAtBound(failure) && !(failure instanceof ChannelFull) && !callback.isOwn) {
+      this.context.counters.refusedAtBound.set(home.name, this.context.clock.monotonic());
+    }
     const refusal = { ...writeRefusal(failure, home, topic), ...passedOn && { passedOn } };
     this.refuse({ topic }, clientId, callback, token, refusal);
   }
