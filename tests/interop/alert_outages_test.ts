@@ -145,7 +145,8 @@ Deno.test("on a full disk a dead sensor is told, unless devices are shut out", a
     {
       database: `${disk.path}/broker.db`,
       command: [...disk.command().slice(0, -1), ...fast],
-      edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+      edit: (document) =>
+        document.bridges = { phone: phone.webhook(["$SYS/alerts/silent/#", "$SYS/alerts/leak/#"]) },
     },
   );
   const filler = ["zigbee/filler", { more: "x".repeat(200_000) }] as const;

@@ -19,7 +19,7 @@ import { configurationWith, type Slip } from "./slips.ts";
 const STORED = [
   `SELECT channel || ' ' || "offset" || ' ' || topic FROM records`,
   `SELECT channel || ' ' || topic || ' ' || timestamp FROM latest_values
-    WHERE channel IN ('state', '$saguin/retained') AND topic NOT GLOB '$SYS/alerts/*'`,
+    WHERE channel IN ('state', '$saguin/retained') AND topic NOT LIKE '$SYS/alerts/%'`,
   "SELECT channel || ' ' || message_id FROM queue_items",
   // A job that has expired is not deleted, and the operator can retry it.
   "SELECT 'jobs ' || message_id FROM records WHERE channel = 'jobs__dlq'",
