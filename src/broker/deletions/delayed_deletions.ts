@@ -48,6 +48,8 @@ export interface DelayedDeletion {
    * deleted, and there is then no problem. It must not use storage.
    */
   loses(): string | undefined;
+  /** True if all that it `loses` goes only as far as its room is needed, and so may well stay. */
+  onlyYields?(): boolean;
   /** Estimates the bytes that an end now would free. It may stop counting at `USEFUL_BYTES`. */
   frees(): number | Promise<number>;
   /** The room below a `max_bytes` other than the provider's. */
@@ -104,6 +106,8 @@ export class DelayedDeletions {
   readonly #outcomes = new Map<string, string>();
   /** What was deleted early for lack of room, and at which monotonic time. */
   readonly #early = new Map<string, { readonly text: string; readonly at: number }>();
+  /** The waits that lack of room has ended, and whose data has not had to yield since. */
+  readonly #exposed = new Map<string, { readonly tell: () => void; readonly until: number }>();
   #stopped = false;
 
   constructor(private readonly context: Context, private storage: StorageConfiguration) {}
@@ -125,6 +129,7 @@ export class DelayedDeletions {
     const { subject, provider } = deletion;
     this.#waits.get(subject)?.countdown.stop();
     this.#outcomes.delete(subject);
+    this.#exposed.delete(subject);
     const countdown = new RunningCountdown(
       this.context,
       Math.min(leftMs, DELETION_DELAY_MS),
@@ -192,6 +197,13 @@ export class DelayedDeletions {
     const wait = this.#waits.get(subject);
     if (wait !== undefined) await this.#end(wait.deletion, "operator");
     return wait !== undefined;
+  }
+
+  /** Call it when data has yielded its room. That is early if it would otherwise still be waiting. */
+  yielded(subject: string): void {
+    const exposed = this.#exposed.get(subject);
+    this.#exposed.delete(subject);
+    if (exposed && this.context.clock.monotonic() < exposed.until) exposed.tell();
   }
 
   /** Ends the waits in full storage, so that the sweeps of a start free it for the first client. */
@@ -274,13 +286,25 @@ export class DelayedDeletions {
     const { clock, log } = this.context;
     const { subject } = deletion;
     const deletes = deletion.loses();
+    const isCertain = !deletion.onlyYields?.();
+    const until = clock.monotonic() + (this.leftMs(subject) ?? 0);
     this.cancel(subject);
-    if (deletes) this.#outcomes.set(subject, `is deleting ${deletes}, because ${BECAUSE[cause]}`);
-    if (cause === "room" && deletes !== undefined) {
-      this.#early.set(subject, { text: earlyText(deletion, deletes), at: clock.monotonic() });
-      log.warn("storage is nearly full, so a deletion waits no longer", { subject, deletes });
-    } else log.info("a deletion waits no longer", { subject, cause });
+    const verb = isCertain ? "is deleting" : "may now delete";
+    if (deletes) this.#outcomes.set(subject, `${verb} ${deletes}, because ${BECAUSE[cause]}`);
+    const isEarly = cause === "room" && deletes !== undefined;
+    if (isEarly && isCertain) this.#tellEarly(deletion, deletes);
+    else log.info("a deletion waits no longer", { subject, cause });
+    if (isEarly && !isCertain) {
+      this.#exposed.set(subject, { tell: () => this.#tellEarly(deletion, deletes), until });
+    }
     return deletion.end();
+  }
+
+  #tellEarly(deletion: DelayedDeletion, deletes: string): void {
+    const { clock, log } = this.context;
+    const { subject } = deletion;
+    this.#early.set(subject, { text: earlyText(deletion, deletes), at: clock.monotonic() });
+    log.warn("storage is nearly full, so a deletion waits no longer", { subject, deletes });
   }
 
   #endUnasked(deletion: DelayedDeletion, cause: WaitEnd): void {

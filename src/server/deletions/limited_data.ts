@@ -34,7 +34,7 @@ import { type Message, recordSize } from "../../storage/record.ts";
 import { CERTIFICATES } from "../../topics/filter.ts";
 
 /** The last time whose nanoseconds fit the integers of a database. */
-const END_OF_TIME = 9e12;
+export const END_OF_TIME = 9e12;
 
 /** Nobody needs to know by how much a deletion frees more than this. */
 const ENOUGH_BYTES = USEFUL_BYTES.onForeignFill;

@@ -39,6 +39,12 @@ export function widened(
   return { ...wanted, ...Object.fromEntries(names.map((name) => [name, earlier[name]])) };
 }
 
+/** Returns the key that sets the period of the data. */
+export function periodKeyOf({ place }: LimitedData): string {
+  if (place?.kind === "buffer") return "keep";
+  return place?.kind === "dead_letters" ? "dlq_retention_period" : "retention_period";
+}
+
 /** It spells the unit out, because whoever wrote `6m` may have meant months. */
 export function lossInWords(data: LimitedData, limit: LimitName): string {
   const value = ageLimitOf(data.wanted, limit);

@@ -23,7 +23,7 @@ import { hasEarlierStore } from "../../storage/opening/earlier_store.ts";
 import { LossForecast } from "./forecast.ts";
 import { LastRun } from "./last_run.ts";
 import { type LimitedData, limitedDataOf, newestValue } from "./limited_data.ts";
-import { isYield, lossInWords, narrowed, widened } from "./limits.ts";
+import { isYield, lossInWords, narrowed, periodKeyOf, widened } from "./limits.ts";
 import { RoomKeeper } from "./room/room_keeper.ts";
 import { type LimitsEntry, StoredLimits } from "./stored_limits.ts";
 
@@ -246,6 +246,11 @@ export class RetentionChanges {
     const stored = this.#stored.get(provider)!;
     const names = narrowed(wanted, applied);
     const keeper = this.keepers.get(provider.name)!;
+    const changed = gap === undefined ? names : narrowed(wanted, gap.applied);
+    // Deletion markers are nobody's data, so those that only a gap has aged wait without an alert.
+    const told = names.filter((name) =>
+      name !== "deletionRetentionPeriodMs" || changed.includes(name)
+    );
     const loses = (name: LimitName) =>
       name === "retentionBytes"
         ? data.bytes!() > wanted[name]!
@@ -260,12 +265,13 @@ export class RetentionChanges {
       provider,
       gap: gap && {
         from: gap.from,
-        key: narrowed(wanted, gap.applied).length === 0 ? "retention_period" : undefined,
+        key: changed.length === 0 ? periodKeyOf(data) : undefined,
         close: (leftMs) => goOn({ data, earlier: gap.applied, losing, isImported, leftMs }),
       },
       loses: () =>
-        [...new Set(names.filter(loses).map((name) => lossInWords(data, name)))].join(", and ") ||
+        [...new Set(told.filter(loses).map((name) => lossInWords(data, name)))].join(", and ") ||
         undefined,
+      onlyYields: () => told.filter(loses).every(isYield),
       isFirstLimit: isImported,
       frees: this.#forecast.weigher(data, names),
       room: () => data.room?.(applied),

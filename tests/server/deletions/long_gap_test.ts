@@ -45,6 +45,26 @@ for (const provider of ["sqlite", "memory"]) {
   });
 }
 
+Deno.test("deletion markers wait after a gap without an alert, unless their period was shortened", async () => {
+  const state = (keys = "") => ({ channels: `state: {type: latest, ${keys}}` });
+  await using site = await InProcessServer.start(state());
+  await site.publish(["state/door", "locked"]);
+  await site.publish(["state/door", ""]);
+  await site.restart(9 * DAY);
+  assert.deepEqual(await site.problems("delayed_deletion"), []);
+  assert.ok(site.broker.deletions.leftMs("channel:state") > 0);
+  await site.reload(state("deletion_retention_period: 1h"));
+  assert.match(`${await site.problems("delayed_deletion")}`, /markers .* take the change back/);
+});
+
+Deno.test("the alert after a gap names the key of dead letters", async () => {
+  await using site = await RetentionSite.withHistory({}, 25 * DAY);
+  await site.restart(8 * DAY);
+  const { text } = [...site.broker.deletions.problems()]
+    .find(({ subject }) => subject === "channel:jobs__dlq");
+  assert.match(text, /raise dlq_retention_period$/);
+});
+
 Deno.test("a gap of seven days, or one without delay_deletions, delays nothing", async () => {
   for (const [delayDeletions, days] of [[undefined, 7], [false, 100]]) {
     await using site = await RetentionSite.withHistory({ delayDeletions }, 25 * DAY);

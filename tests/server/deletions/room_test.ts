@@ -54,6 +54,7 @@ Deno.test("every kind of data without a period outlasts a year while there is ro
     ...["log", "state", "jobs", "row", "up"].map((each) => [`${each}/a`, { v: 1 }]),
   );
   await site.publish(["set", "1", { retain: true }], ["kept/old", "1"]);
+  await site.burst("state", 3, 30 * KIB);
   await until("a dead letter", () => site.run(SECOND).then(() => site.count("jobs__dlq") === 1));
   const held = async () => [
     ...["log", "jobs__dlq", "state"].map((name) => site.count(name)),
@@ -63,10 +64,10 @@ Deno.test("every kind of data without a period outlasts a year while there is ro
   await site.run(365 * DAY);
   await site.restart();
   await site.run(DAY);
-  assert.deepEqual([await held(), await site.told()], [[1, 1, 1, 1, 1], []]);
+  assert.deepEqual([await held(), await site.told()], [[1, 1, 4, 1, 1], []]);
 
   await fillTo(site, 0.76);
-  assert.deepEqual(await held(), [0, 0, 1, 0, 0], "values go last");
+  assert.deepEqual(await held(), [0, 0, 4, 0, 0], "values go last");
   await fillTo(site, 0.86);
   assert.deepEqual(await held(), [0, 0, 0, 0, 0]);
   assert.deepEqual(subjects(site), [
@@ -96,6 +97,34 @@ Deno.test("a bridge says that it has lost old records because their room was nee
     `${await site.problems("bridge_loss")}`,
     /So far: \d+ records to the deletion of old data whose room was needed$/,
   );
+});
+
+for (const provider of ["sqlite", "memory"]) {
+  Deno.test(`a small value stays until a publish may depend on its room, on ${provider}`, async () => {
+    const channels = `state: {type: latest}\n${KEPT}`;
+    await using site = await RoomSite.start({ ...SMALL, provider, channels });
+    await site.publish(["state/door", "locked"]);
+    await site.run(8 * DAY);
+    await fillTo(site, 0.9);
+    assert.deepEqual([site.count("state"), await site.told()], [1, []]);
+    await assert.rejects(site.burst("kept", 150));
+    await site.run(10 * SECOND);
+    assert.equal(site.count("state"), 0);
+  });
+}
+
+Deno.test("a wait that full storage ends raises early_deletion only for the data that goes", async () => {
+  await using site = await RoomSite.start(SMALL);
+  await site.publish(["state/door", "locked"]);
+  await site.burst("log", 700);
+  await site.restart(9 * DAY);
+  for (let round = 0; round < 40; round++) await site.burst("log", 10);
+  await site.run(0);
+  assert.equal(site.broker.deletions.leftMs("channel:state"), undefined);
+  assert.equal(site.count("state"), 1);
+  const early = await site.problems("early_deletion");
+  assert.equal(early.length, 1, `${early}`);
+  assert.match(early[0], /began to delete the records of channel log/);
 });
 
 Deno.test("a written period, a written default and a written keep never yield", async () => {

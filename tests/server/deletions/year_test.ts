@@ -98,6 +98,19 @@ Deno.test("a year of daily backups on the database's own small disk misses no ba
   }
 });
 
+Deno.test("tight backups spare a value that is too small to help, and the alert names backup_keep", async () => {
+  await using site = backedUpSite();
+  using _disk = smallDisk(site, 32 * MIB);
+  await site.start();
+  await site.publish(["state/door", "locked"]);
+  await site.burst("log", 10);
+  await nextBackup(site, 8 * DAY);
+  await site.burst("log", 100, 30 * KIB);
+  await site.provider.roomKeeper.limitForBackups(site.used / 2);
+  assert.deepEqual([site.count("log"), site.count("state")], [100, 1]);
+  assert.match(`${await site.told()}`, /short of room for backup_keep .* lower backup_keep/);
+});
+
 Deno.test("when others fill the disk, old data yields, and the backups leave the file's free pages out", async () => {
   await using site = backedUpSite({}, "full");
   using disk = smallDisk(site, 128 * MIB);

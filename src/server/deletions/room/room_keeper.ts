@@ -21,6 +21,7 @@ import { type OldData, oldDataOf } from "./old_data.ts";
 import { deleteOldestFirst } from "./oldest_first.ts";
 import { type RoomBound, type RoomCause, RoomMeter } from "./room_meter.ts";
 import { TableSize } from "./table_size.ts";
+import { usefulBytesFor, weighOldValues } from "./value_gain.ts";
 import { YieldedData } from "./yielded_data.ts";
 
 /** Other programs fill a disk too, and not every write is a publish. */
@@ -58,6 +59,8 @@ interface YieldingStore {
   readonly size: TableSize | undefined;
   /** The Unix time in ms at which it had nothing more to yield. */
   exhaustedAt: number;
+  /** The room of its old values, and the Unix time in ms at which they were weighed. */
+  weight?: { readonly bytes: number; readonly at: number };
 }
 
 function lackOf(bounds: Iterable<RoomBound>, share: number): { bytes: number; cause?: RoomCause } {
@@ -255,7 +258,31 @@ export class RoomKeeper implements WriteWatcher {
       ({ data }) => data.place!.kind === "latest" ? "values" : "history",
     );
     if (await this.#yieldTo(history, () => this.#meter.bounds(), HISTORY)) return;
-    await this.#yieldTo(values, () => Array.from(this.#meter.bounds(), forValues), VALUES);
+    await this.#yieldValues(values);
+  }
+
+  /** Values yield only to the bounds to which they make a real difference. */
+  async #yieldValues(stores: readonly YieldingStore[]): Promise<void> {
+    const bounds = () => Array.from(this.#meter.bounds(), forValues);
+    if (lackOf(bounds(), VALUES.begin).bytes <= 0) return;
+    let bytes = 0;
+    for (const store of stores) if (this.#mayYield(store)) bytes += await this.#weigh(store);
+    const helped = [...this.#meter.bounds()].filter((bound) => bytes >= usefulBytesFor(bound));
+    const causes = new Set(helped.map(({ cause }) => cause));
+    await this.#yieldTo(stores, () => bounds().filter(({ cause }) => causes.has(cause)), VALUES);
+  }
+
+  /** A shortage can last, and must not have the values read at each write. */
+  async #weigh(store: YieldingStore): Promise<number> {
+    const at = this.#now;
+    if (store.weight && Math.abs(at - store.weight.at) < ASK_AGAIN_MS) return store.weight.bytes;
+    const bytes = await weighOldValues(store.data, at).catch((error) => {
+      this.#failed(store, error);
+      return Infinity;
+    });
+    store.weight = { bytes, at };
+    if (bytes === 0) store.exhaustedAt = at;
+    return bytes;
   }
 
   /** Returns false if these stores cannot free enough. */
@@ -280,9 +307,10 @@ export class RoomKeeper implements WriteWatcher {
       now: () => this.#now,
       // A reload may have written a period.
       lacking: (removed) => this.#isRunning && this.#stores === configured ? lacking(removed) : 0,
-      deleted: ({ data, size }, count, before) => {
-        size?.removed(count);
-        this.yielded.add(data, cause, before);
+      deleted: (store, count, before) => {
+        store.size?.removed(count);
+        store.weight = undefined;
+        this.yielded.add(store.data, cause, before);
       },
       failed: (store, error) => this.#failed(store, error),
     });

@@ -44,6 +44,8 @@ export interface RoomBound {
   readonly headroom: number;
   /** What `free` has lost to waiting writes. One that waits only for its flush counts twice. */
   readonly coming?: number;
+  /** The largest write that can come without waiting for a deletion. */
+  readonly sudden?: number;
 }
 
 export class RoomMeter {
@@ -94,7 +96,7 @@ export class RoomMeter {
       // A write to memory cannot wait for a deletion, so the largest message must fit at any time.
       const largest = provider.kind === "memory" ? Math.min(limits.maxMessageSize, size / 2) : 0;
       const headroom = Math.max(HEADROOM * size, largest);
-      yield { cause: "max_bytes", free: size - stored - coming, headroom, coming };
+      yield { cause: "max_bytes", free: size - stored - coming, headroom, coming, sudden: largest };
       yield* this.#ofQueues(size / 2 - stored);
     }
     const { available, size: diskSize, fileBytes } = this.#disk;

@@ -8,6 +8,7 @@ import type { Provider } from "../../../storage/contract.ts";
 import { YIELDED_DATA } from "../../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../../storage/notes/kind.ts";
 import type { LimitedData } from "../limited_data.ts";
+import { periodKeyOf } from "../limits.ts";
 import type { RoomCause } from "./room_meter.ts";
 
 const SHOWN_MS = 86_400_000;
@@ -27,14 +28,10 @@ function reasonOf({ provider: { name }, place, wanted }: LimitedData, cause: Roo
     queues: `Sessions' queues need room below the max_bytes of storage ${name}`,
     channel: `Channel ${place!.name} is close to its max_bytes`,
     disk: `The disk of storage ${name} is short of room`,
-    backup: `The backups of storage ${name} are short of room`,
+    backup:
+      `The backup disk of storage ${name} is short of room for backup_keep backups and one more`,
     memory: "The broker is short of memory",
   }[cause];
-}
-
-function keyOf({ place }: LimitedData): string {
-  if (place!.kind === "buffer") return "keep";
-  return place!.kind === "dead_letters" ? "dlq_retention_period" : "retention_period";
 }
 
 export class YieldedData {
@@ -55,15 +52,17 @@ export class YieldedData {
 
   /** @param before the Unix time in ms before which the data may be gone */
   add(data: LimitedData, cause: RoomCause, before: number): void {
-    const { context: { clock, log }, retention: { limits } } = this.broker;
+    const { context: { clock, log }, retention: { limits }, deletions } = this.broker;
     const { subject } = data;
+    deletions.yielded(subject);
     const now = toMilliseconds(clock.wall());
     const earlier = this.#entries.get(subject);
-    const key = keyOf(data);
+    const key = periodKeyOf(data);
     const cure = key === "keep" ? "write a size as its keep" : `write a ${key}, or none`;
+    const room = cause === "backup" ? "lower backup_keep or make room," : "make room";
     const text = `${reasonOf(data, cause)}, so the broker has begun to delete the oldest ` +
       `${data.things("yieldAfterMs")}. No ${key} is written, so what is over 7 days old goes ` +
-      `whenever its room is needed. To decide yourself, make room and ${cure}`;
+      `whenever its room is needed. To decide yourself, ${room} and ${cure}`;
     const isFirst = earlier === undefined || Math.abs(now - earlier.lastAt) > NEW_AFTER_MS;
     if (isFirst) {
       log.warn("old data is deleted, because its room is needed", { subject, cause, key });
