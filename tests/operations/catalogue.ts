@@ -164,7 +164,7 @@ export const PRESENCE_CATALOGUE: readonly Metric[] = [
 /** What a broker has while it lists gateways. */
 export const GATEWAY_CATALOGUE: readonly Metric[] = [["saguin_gateways", "gauge", "state"]];
 
-/** What follows once alerts have been on. */
+/** What follows in a broker with its services. */
 export const ALERT_CATALOGUE: readonly Metric[] = [["saguin_alerts_firing", "gauge", "rule"]];
 
 /** Families that print nothing until their event has happened. */

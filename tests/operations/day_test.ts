@@ -2,11 +2,17 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { Metrics } from "../support/metrics.ts";
-import { AMQP_CATALOGUE, BRIDGE_CATALOGUE, CATALOGUE, INGEST_CATALOGUE } from "./catalogue.ts";
+import {
+  ALERT_CATALOGUE,
+  AMQP_CATALOGUE,
+  BRIDGE_CATALOGUE,
+  CATALOGUE,
+  INGEST_CATALOGUE,
+} from "./catalogue.ts";
 import { aDay, MARK, PAYLOAD } from "./day.ts";
 
 /** The scripted day has no memory provider, and no damaged message. */
-const ALL = [...CATALOGUE, ...AMQP_CATALOGUE, ...INGEST_CATALOGUE]
+const ALL = [...CATALOGUE, ...AMQP_CATALOGUE, ...INGEST_CATALOGUE, ...ALERT_CATALOGUE]
   .filter(([name]) => name !== "saguin_provider_estimated_memory_bytes")
   .filter(([name]) => name !== "saguin_storage_failed_checksums_total");
 

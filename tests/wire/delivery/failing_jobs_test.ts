@@ -149,19 +149,21 @@ for (const confirms of [false, true]) {
   );
 }
 
-Deno.test("D14.17 a job that crashes a worker which was waiting for it gets its pause", async () => {
+Deno.test("D14.17 a job that crashes waiting workers pauses from its second loss on, for over a minute", async () => {
   await using house = await House.open(PLAIN);
-  await written(house, "jobs/x", "good");
-  using first = await workerOn(house);
-  await answer(first, await taken(first), "ack");
-  await sentTo(house, first);
-  await written(house, "jobs/x", "poison");
-  await taken(first);
-  await crash(house, first);
-  using second = await workerOn(house);
-  assert.deepEqual(await sentTo(house, second), []);
-  await house.time.pass(5 * SECOND);
-  assert.equal(attempt(await taken(second)), 2);
+  let worker = await workerOn(house);
+  await written(house, "jobs/x", "a");
+  for (const seconds of [0, 10, 20, 40]) {
+    await taken(worker);
+    await crash(house, worker);
+    worker = await workerOn(house);
+    if (seconds === 0) continue;
+    await house.time.pass(seconds * SECOND - 1);
+    await nothingMore(worker);
+    await house.time.pass(1);
+  }
+  assert.equal(attempt(await taken(worker)), 5);
+  worker.close();
 });
 
 overBoth("D14.31 an attempt that is given back stays so after a restart", PLAIN, async (house) => {

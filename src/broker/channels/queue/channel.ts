@@ -1,3 +1,4 @@
+import { DEFAULT_BACKOFF } from "../../../config/table/channels.ts";
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import {
   type Backoff,
@@ -189,7 +190,10 @@ export class QueueChannel implements WorkerEvents {
     const isLoss = exit !== "left" && this.policy.countLostConnections;
     if (this.#dispatch.stopped || !acknowledged && !isLoss) return;
     const mayBeUnseen = exit === "cut" && !acknowledged;
-    held.blame = blameOf(worker.jobs.load.size, { mayBeUnseen, followsAck }, offer.suspicion);
+    // One lost connection seldom means an outage, so the default backoff lets another worker go on.
+    const isFirst = offer.suspicion === undefined && this.policy.backoff === DEFAULT_BACKOFF;
+    const lost = { mayBeUnseen, needsNoPause: followsAck || isFirst };
+    held.blame = blameOf(worker.jobs.load.size, lost, offer.suspicion);
   }
 
   connectionEnded(session: Session): void {

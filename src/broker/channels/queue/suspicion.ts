@@ -37,20 +37,20 @@ export interface Blame {
 interface LostDelivery {
   /** True if the connection was cut before the job's PUBACK. */
   readonly mayBeUnseen: boolean;
-  /** True if the job was sent as soon as its worker had finished another. */
-  readonly followsAck: boolean;
+  /** True at a first loss, and if the job was sent as soon as its worker had finished another. */
+  readonly needsNoPause: boolean;
 }
 
 /** @param jobs the number of unfinished jobs of the connection, in all queues */
 export function blameOf(
   jobs: number,
-  { mayBeUnseen, followsAck }: LostDelivery,
+  { mayBeUnseen, needsNoPause }: LostDelivery,
   before = NO_SUSPICION,
 ): Blame {
   const losses = before.losses + 1;
   // A worker that exits after each job never begins the next. After a pause that job would come second
   // again, and without one it is the first of the next connection.
-  const skipsPause = followsAck && !before.skipsPause;
+  const skipsPause = needsNoPause && !before.skipsPause;
   if (jobs === 1) {
     const cuts = before.cuts + Number(mayBeUnseen);
     const costsAttempt = !mayBeUnseen || cuts > FREE_CUTS;
