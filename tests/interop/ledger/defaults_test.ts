@@ -26,8 +26,9 @@ const features = [
   ...[topics, retained, append, latest, queue, orders, ingest, bridge],
   ...[httpPublishes, webhooks, abandoned],
 ];
+// The full disk comes first, or it would take borrowed room after the alert's number has been read.
 // A session lasts for 30 days, and the abandoned one is away for 28.
-const faults = [toldMaxBytes, fullDisk, daysPass(4, 3), cutLinks, daysPass(10), daysPass(3, 2)];
+const faults = [fullDisk, toldMaxBytes, daysPass(4, 3), cutLinks, daysPass(10), daysPass(3, 2)];
 
 const server = await serverOfFile();
 
