@@ -109,7 +109,9 @@ function* ways(): Iterable<Way> {
 
 /** Takes every way in full storage, makes room, kills the broker, and checks what was accepted. */
 export async function takeEveryWay(storage: Storage): Promise<void> {
-  await using site = await FullSite.start(storage);
+  // The broker's own alerts are written at times of their own, and can leave a gap for a session.
+  const options = { alerts: "broker: false", ...storage.options };
+  await using site = await FullSite.start({ ...storage, options });
   const attempts = [];
   for (const [name, verdict, prepare] of ways()) {
     attempts.push({ name, verdict, attempt: await prepare(site) });
