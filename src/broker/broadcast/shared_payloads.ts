@@ -22,7 +22,6 @@ export class SharedPayload {
   readonly references = new Set<Offset>();
   /** Resolves when the payload has been stored. The value is the failure, if the write failed. */
   stored: Promise<StorageFailure | undefined> = Promise.resolve(undefined);
-  /** True if the payload was deleted to free space, because storage was full. */
 
   /** `value` is the offset of the retained message, or 0 if it is not known. */
   constructor(readonly value: Offset) {}
