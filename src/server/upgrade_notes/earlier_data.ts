@@ -1,0 +1,68 @@
+/** Finds out whether 0.9.0 or an earlier release wrote a site's data. It takes no lock. */
+import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import { providersInUse } from "../../config/providers_in_use.ts";
+import { Unreadable } from "../../storage/contract/stored_data.ts";
+import { openStored } from "../../storage/opening/open_stored.ts";
+import { withinReach } from "../../storage/postgresql/client/reach.ts";
+import { UntouchedDirectory } from "../../storage/snapshot/dry_run.ts";
+import { BODY_AT, VERSION_AT } from "../../storage/snapshot/encoding/format.ts";
+import { isSnapshotFile, LOCK_FILE } from "../../storage/snapshot/files/file_names.ts";
+import { isReadOnly } from "../../storage/sqlite/errors/result_codes.ts";
+
+/** The versions that 0.9.0 wrote. */
+const LAST_EARLIER = { sqlite: 22, postgresql: 2, memory: 24 };
+
+/**
+ * Data that is there but does not show its release counts too, because a needless note does less harm
+ * than a missing one. Data of this release anywhere shows that the upgrade is over.
+ */
+export async function hasEarlierData(configuration: Configuration): Promise<boolean> {
+  let found = false;
+  for (const name of providersInUse(configuration)) {
+    const provider = configuration.storage.providers.get(name)!;
+    const version = await versionOf(provider);
+    if (version !== "unknown" && version > LAST_EARLIER[provider.type]) return false;
+    found ||= version !== 0;
+  }
+  return found;
+}
+
+/** Returns 0 without data, and for faults that the rest of the check reports. */
+async function versionOf(provider: ProviderConfiguration): Promise<number | "unknown"> {
+  if (provider.type === "memory") {
+    if (provider.snapshotDir === undefined) return 0;
+    return await snapshotVersion(provider.snapshotDir)
+      .catch((error) => isReadOnly(error) ? "unknown" : 0);
+  }
+  const isSqlite = provider.type === "sqlite";
+  try {
+    const reached = isSqlite ? provider : await withinReach(provider);
+    await using data = await openStored(reached, { anyRole: true });
+    try {
+      if (!(await data.tables()).includes("meta")) return 0;
+      const [[version]] = await data.select(
+        isSqlite ? "SELECT user_version FROM pragma_user_version" : "SELECT version FROM meta",
+      );
+      return Number(version);
+    } catch (error) {
+      // A server may refuse this release the very login that it allowed the earlier one.
+      return !isSqlite || data.explain(error) instanceof Unreadable ? "unknown" : 0;
+    }
+  } catch (error) {
+    return isReadOnly(error) ? "unknown" : 0;
+  }
+}
+
+/** The newest file counts, because that of a removed channel is never written again. */
+async function snapshotVersion(folder: string): Promise<number | "unknown"> {
+  const names = await new UntouchedDirectory(folder).list();
+  const files = names.filter(isSnapshotFile);
+  // A broker writes its first snapshots when it stops.
+  if (files.length === 0) return names.includes(LOCK_FILE) ? "unknown" : 0;
+  return files.reduce((newest, name) => {
+    const header = new Uint8Array(BODY_AT);
+    using file = Deno.openSync(`${folder}/${name}`);
+    file.readSync(header);
+    return Math.max(newest, new DataView(header.buffer).getUint32(VERSION_AT, true));
+  }, 0);
+}

@@ -1,0 +1,8 @@
+import { hasEarlierData } from "./earlier_data.ts";
+import type { UpgradeSite } from "./note.ts";
+import { upgradeReport } from "./report.ts";
+
+/** `--check-config` has notes only beside an earlier release's data. */
+export async function notesForCheck(site: UpgradeSite): Promise<string> {
+  return await hasEarlierData(site.configuration) ? await upgradeReport(site) : "";
+}
