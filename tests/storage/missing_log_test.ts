@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { backup, DatabaseSync } from "node:sqlite";
+import { LogMark } from "../../src/storage/sqlite/workers/space/log_mark.ts";
 import { command } from "../support/same_thread.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
@@ -77,6 +78,20 @@ Deno.test("only a database that has lost its -wal file is reported", async (cont
     assert.deepEqual(broker.lines.filter((line) => line.includes("-wal")), []);
     assert.equal(await reportAfter(copy("")), "");
   });
+});
+
+Deno.test("a backup by another program needs no log, even if a checkpoint was under way", async () => {
+  await using source = await InProcessServer.start({ channels });
+  await source.stop();
+  using database = new DatabaseSync(source.place.database);
+  new LogMark(database).setUntil(new SharedArrayBuffer(4));
+  assert.equal(await reportAfter((path) => backup(database, path)), "");
+  assert.equal(await reportAfter((path) => database.exec(`VACUUM INTO '${path}'`)), "");
+  database.exec("PRAGMA wal_checkpoint");
+  assert.match(
+    await reportAfter((path) => Deno.copyFileSync(source.place.database, path)),
+    MISSING,
+  );
 });
 
 Deno.test("the problem of a missing -wal file outlasts a restart, and ends after a day", async () => {

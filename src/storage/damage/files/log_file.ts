@@ -10,10 +10,18 @@ const PAGE_BYTES = { least: 512, most: 65_536 };
 const LOG_MAGIC = 0x377f0682;
 
 /** A database's header says in two bytes whether it uses a log: 1 for no, and 2 for yes. */
-const DATABASE = { magic: "SQLite format 3\0", usesLogAt: 18, applicationIdAt: 68 };
+const DATABASE = { magic: "SQLite format 3\0", usesLogAt: 18, cookieAt: 40, applicationIdAt: 68 };
 
-/** The `application_id` of a database file whose newest commits are in its log. It spells "sWAL". */
-export const NEEDS_LOG = 0x7357414c;
+/** It spells "sWAL". */
+const NEEDS_LOG = 0x7357414c;
+
+/**
+ * Returns the `application_id` of a database file whose newest commits are in its log. SQLite gives a
+ * backup a schema cookie of its own, so the mark does not hold in one that has copied it.
+ */
+export function logMarkOf(schemaCookie: number): number {
+  return NEEDS_LOG ^ schemaCookie;
+}
 
 export function saltsOf(bytes: Uint8Array, { saltsAt }: { saltsAt: number }): bigint {
   return new DataView(bytes.buffer).getBigUint64(saltsAt);
@@ -75,7 +83,8 @@ export function neverHadLog(path: string): boolean {
 export function needsLog(path: string): boolean {
   using file = new BlockFile(path);
   const header = bytesOf(file, 0, DATABASE.applicationIdAt + 4);
-  return numberAt(header, DATABASE.applicationIdAt) === NEEDS_LOG && !deniesLog(file, 0);
+  const mark = logMarkOf(numberAt(header, DATABASE.cookieAt));
+  return numberAt(header, DATABASE.applicationIdAt) === mark && !deniesLog(file, 0);
 }
 
 /** Returns true if a log holds a first page which says, like a backup's, that there is no log. */

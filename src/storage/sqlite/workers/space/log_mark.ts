@@ -6,7 +6,7 @@
  * The mark only serves a later warning. If it cannot be written, checkpoints go on without it.
  */
 import type { DatabaseSync } from "node:sqlite";
-import { NEEDS_LOG } from "../../../damage/files/log_file.ts";
+import { logMarkOf } from "../../../damage/files/log_file.ts";
 import { reportDamage } from "../../errors/damage.ts";
 import { sqliteCode } from "../../errors/result_codes.ts";
 import { pragma, pragmaNumber } from "../connection/connection.ts";
@@ -26,7 +26,7 @@ export class LogMark {
    */
   start(isInFile: boolean): void {
     this.#attempt(() => {
-      this.#isSet = pragmaNumber(this.database, "application_id") === NEEDS_LOG;
+      this.#isSet = pragmaNumber(this.database, "application_id") !== 0;
       if (isInFile) this.clear();
       else this.checkpoint("PASSIVE");
     });
@@ -71,7 +71,8 @@ export class LogMark {
 
   #write(isSet: boolean): boolean {
     return this.#attempt(() => {
-      pragma(this.database, `application_id=${isSet ? NEEDS_LOG : 0}`);
+      const mark = isSet ? logMarkOf(pragmaNumber(this.database, "schema_version")) : 0;
+      pragma(this.database, `application_id=${mark}`);
       this.#isSet = isSet;
     });
   }
