@@ -33,6 +33,10 @@ async function codeOf(client: WireClient, qos = 1): Promise<[number, number]> {
   return [packetId, reasonCode];
 }
 
+function idOf({ properties }): string {
+  return properties.userProperties["saguin-id"];
+}
+
 for (const qos of [1, 2]) {
   Deno.test(`D18.95 unstored messages at QoS ${qos} get the peer's verdicts, in their own order`, async () => {
     await using gateway = await readOnly();
@@ -200,6 +204,45 @@ Deno.test("D18.95 an unheld QoS 2 message reaches the peer and local readers onc
   await publishedTwice(again, "up/a", "2");
   assert.deepEqual(await gateway.heardUpTo("up/a=2"), ["up/a=1", "up/a=2"]);
   for (const payload of ["1", "2"]) await taken(panel, "up/a", payload);
+});
+
+for (const storage of ["still fails", "works again"]) {
+  Deno.test(`D18.95 an unheld QoS 2 message keeps its id through a cut link, if storage ${storage}`, async () => {
+    await using gateway = await readOnly();
+    const publish = { topic: "up/a", payload: "1", qos: 2, packetId: 7 };
+    const device = await gateway.client(DURABLE);
+    await device.publish(publish);
+    await gateway.heardUpTo("up/a=1");
+    await gateway.cutLink();
+    gateway.peer.onPublish = () => 0;
+    await gateway.restoreLink();
+    if (storage === "works again") gateway.fails = () => false;
+    const again = await gateway.client(DURABLE);
+    for (const dup of [true, false]) {
+      await again.publish({ ...publish, dup });
+      await again.expectPubrec(7);
+      await again.pubrel(7);
+      await again.expectPubcomp(7);
+    }
+    await gateway.eventually("three publishes", () => gateway.peer.all("publish").length === 3);
+    const [first, repeated, next] = gateway.peer.all("publish").map(idOf);
+    assert.match(first, /./);
+    assert.equal(repeated, first);
+    assert.notEqual(next, first);
+  });
+}
+
+Deno.test("D18.95 a refused QoS 2 message does not lend its id to an equal new one", async () => {
+  await using gateway = await readOnly();
+  const device = await gateway.client();
+  await send(device, 1, 2);
+  await gateway.heardUpTo("up/a=1");
+  await gateway.cutLink();
+  assert.deepEqual(await codeOf(device, 2), [1, REFUSED]);
+  await gateway.restoreLink();
+  await send(device, 1, 2);
+  await gateway.eventually("two publishes", () => gateway.peer.all("publish").length === 2);
+  assert.notEqual(...gateway.peer.all("publish").map(idOf));
 });
 
 Deno.test("D18.95 a held message whose PUBREL cannot be stored reaches the peer once", async () => {

@@ -28,7 +28,7 @@ import type { Destination } from "../destination.ts";
 import { digest } from "./messages.ts";
 import { type Backpressure, NO_BACKPRESSURE, submitTo } from "./pipeline.ts";
 import { channelOf, type Route } from "../routes.ts";
-import { mayGoUnheld, publishUnheld } from "./unheld.ts";
+import { mayGoUnheld, publishUnheld, UnansweredIds } from "./unheld.ts";
 
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
@@ -115,6 +115,7 @@ class InboundExchanges {
    * requests were already executed, so a duplicate is not executed again.
    */
   readonly applied = new Map<number, string>();
+  unanswered: UnansweredIds | undefined;
   /**
    * Resolves when the session's most recent PUBREL has submitted its storage write. The next PUBREL
    * waits for it, so that messages stay in order.
@@ -219,7 +220,7 @@ export class ExactlyOnce {
 
   hold(
     session: Session,
-    request: PublishRequest & { readonly packetId: number },
+    request: PublishRequest & { readonly packetId: number; readonly dup: boolean },
     route: Route,
     callback: PublishCallback,
     token: number,
@@ -247,6 +248,7 @@ export class ExactlyOnce {
     }
     if (earlier !== undefined) this.#replace(session, earlier);
     exchanges.applied.delete(packetId);
+    if (!request.dup) exchanges.unanswered?.forget(packetId);
     const full = exchanges.held.size >= this.receiveMaximum && exchanges.bytes >= MOST_HELD_BYTES;
     const refusal = publisher.refusal(request, route, session.access?.rules) ??
       (full ? this.tooMany : publisher.noRoom(request, route, rightsOf(session)));
@@ -265,7 +267,8 @@ export class ExactlyOnce {
       return NO_BACKPRESSURE;
     }
     publisher.direct.waiting.storeBefore(clientId);
-    const message = publisher.messageOf(request, channel, clientId);
+    const fresh = publisher.messageOf(request, channel, clientId);
+    const message = exchanges.unanswered?.withFirstId(packetId, fresh) ?? fresh;
     const exchange = new Qos2Exchange(packetId, place, message);
     const hear = () => publisher.hear(request, clientId, undefined, exchange.message);
     let slow = publisher.copying.length === 0
@@ -290,6 +293,7 @@ export class ExactlyOnce {
           },
           answered: (_token, refusal) => {
             exchange.isPublished = refusal === undefined;
+            if (refusal) (exchanges.unanswered ??= new UnansweredIds()).note(packetId, message);
             end(refusal && failure);
             callback.answered(token, refusal);
           },
@@ -456,6 +460,7 @@ export class ExactlyOnce {
 
   /** PUBCOMP may be sent only after the promise resolves. */
   release(session: Session, packetId: number): Promise<Released> {
+    inbound.of(session)?.unanswered?.forget(packetId);
     const exchange = inbound.of(session)?.held.get(packetId);
     if (exchange === undefined || exchange.holding !== undefined) {
       const known = inbound.of(session)?.applied.delete(packetId) === true;

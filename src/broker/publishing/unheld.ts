@@ -6,8 +6,12 @@ import type { Provider } from "../../storage/contract.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";
 import { bypassesIn, resendOnceOpen } from "./bypass.ts";
 import type { Rights } from "./copies.ts";
+import { digest } from "./messages.ts";
 import type { PublishCallback } from "./pipeline.ts";
 import type { Publisher } from "./publish.ts";
+
+/** Few clients have more publishes in flight, and one that was refused never sends them again. */
+const MOST_UNANSWERED = 1_024;
 
 /** Returns true if `publishUnheld` is worth trying for a message on an ordinary topic. */
 export function mayGoUnheld(
@@ -37,4 +41,28 @@ export function publishUnheld(
   for (const each of copies) each.refused(false);
   refuse();
   if (bypasses !== undefined) resendOnceOpen(bypasses, home, callback);
+}
+
+/**
+ * The message ids of one session's unheld publishes that a peer may have got without answering. The client
+ * sends such a publish again, and the peer recognises the repeat only by its id.
+ */
+export class UnansweredIds {
+  readonly #byPacketId = new Map<number, { readonly digest: string; readonly messageId: string }>();
+
+  note(packetId: number, message: BorrowedMessage): void {
+    this.#byPacketId.set(packetId, { digest: digest(message), messageId: message.messageId });
+    if (this.#byPacketId.size > MOST_UNANSWERED) this.forget(this.#byPacketId.keys().next().value!);
+  }
+
+  /** Call it when the client uses the identifier for a new publish. */
+  forget(packetId: number): void {
+    this.#byPacketId.delete(packetId);
+  }
+
+  withFirstId(packetId: number, message: BorrowedMessage): BorrowedMessage {
+    const first = this.#byPacketId.get(packetId);
+    if (first === undefined || first.digest !== digest(message)) return message;
+    return { ...message, messageId: first.messageId };
+  }
 }

@@ -37,8 +37,9 @@ import { type ProviderRows, requiredRows } from "./provider_rows.ts";
  * 3. A copy for persistent sessions and shared subscriptions.
  *
  * Writes to the same provider share a transaction. If any write fails, the publish is refused, with
- * one exception. If `max_bytes` leaves no space for write 3 of a publish that awaits no answer, such as
- * a Will, it goes on without it, and those subscribers lose the message.
+ * two exceptions. If `max_bytes` leaves no space for write 3 of a publish that awaits no answer, such as
+ * a Will, it goes on without it, and those subscribers lose the message. And a bridge's peer can take
+ * the message in place of its default buffer, through a `Bypass`.
  */
 export abstract class GeneralPublication implements Backpressure {
   overloaded: Provider | undefined;

@@ -20,10 +20,6 @@ export class ChannelState {
    * already count against the channel's size limit.
    */
   formingBytes = 0;
-  /**
-   * The callback that receives the offsets of messages deleted to make space in a full database.
-   * Only the broadcast log has one.
-   */
   /** Only the retained store has it. A topic is added before its row waits or is written. */
   readonly prefixes: TopicPrefixes | undefined;
   /** Some topics that were found to have a retained message. Its removal takes a topic out. */
