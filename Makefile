@@ -269,11 +269,17 @@ FLAGS = $(shell tr '\n' ' ' <packaging/run_flags)
 
 # The quickstart keeps its files below run/ instead of where an installed broker would. Paths are
 # absolute, so they follow a clone that was moved; whatever else was changed in the file stays,
-# also when the fixture is newer.
+# also when the fixture is newer. Only the address that `make run` once wrote follows the fixture,
+# if the file does not say who may log in there, since it would admit nobody.
 RUN_FOR_SED := $(subst &,\&,$(CURDIR))/run
 run/saguin.yaml: fixtures/quickstart.yaml FORCE
 	@mkdir -p run
 	@if [ ! -e $@ ]; then sed "s#/var/lib/saguin#$(RUN_FOR_SED)#g" $< > $@.new && mv $@.new $@; fi
+	@if grep -q '":1883" # all interfaces;' $@ && \
+	  ! grep -Eq '^[^#]*(allow_anonymous|password_file|client_ca_file|auth):' $@; then \
+	  cp -p $@ $@.new && \
+	  sed "s|\":1883\" # all interfaces;.*|$$(grep -o '127.0.0.1:1883 .*' $<)|" $@ > $@.new && mv $@.new $@; \
+	fi
 	@was=$$(sed -n 's#.*file_path: \(/.*/run\)/quickstart.db.*#\1#p' $@); \
 	if [ -n "$$was" ] && [ "$$was" != "$(CURDIR)/run" ]; then \
 	  cp -p $@ $@.new && sed "s#$$was/#$(RUN_FOR_SED)/#g" $@ > $@.new && mv $@.new $@; \

@@ -2,7 +2,7 @@
 # at /etc/saguin/saguin.yaml.
 #
 # With SAGUIN_USER and SAGUIN_PASSWORD, clients and the page on port 9883 need that login. Without them,
-# MQTT admits everybody who can reach the published port, and the page answers only inside the container.
+# MQTT admits nobody, unless you admit everybody with SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true.
 
 broker:
   mqtt:

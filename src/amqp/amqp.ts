@@ -1,3 +1,4 @@
+import { mayLogInFrom } from "./definitions/users.ts";
 import type { Context } from "../broker/context.ts";
 import type { AmqpConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -109,7 +110,7 @@ export class Amqp {
    * an imported password never gains ACL permissions. The listener's normal login runs first, and a
    * refusal is final.
    */
-  #withImportedUsers(access: Access): Access {
+  #withImportedUsers(access: Access, peer: string): Access {
     return {
       ...access,
       login: async (credentials, gone) => {
@@ -117,9 +118,15 @@ export class Amqp {
         const { user, password } = credentials;
         const anonymous = outcome.admitted && outcome.user === "" &&
           !this.host.permissions.hasAclFile;
-        return anonymous && password !== undefined && this.hosts.users.get(user)?.(password)
-          ? { ...outcome, user }
-          : outcome;
+        const isKnown = anonymous && password !== undefined &&
+          this.hosts.users.get(user)?.(password);
+        if (!isKnown) return outcome;
+        if (mayLogInFrom(user, peer)) return { ...outcome, user };
+        this.context.log.warn("the imported user guest logs in only from the loopback", {
+          address: peer,
+          hint: "the client goes on without a name; give it a user of its own",
+        });
+        return outcome;
       },
     };
   }
@@ -132,13 +139,13 @@ export class Amqp {
     return this.configuration.handshakeTimeoutMs;
   }
 
-  connectionContext(listener: string, access: Access): AmqpConnectionContext {
+  connectionContext(listener: string, access: Access, peer: string): AmqpConnectionContext {
     const { configuration, context, host, hosts } = this;
     return {
       host,
       hosts,
       publishingOf: (host) => this.publishingOf(host),
-      access: this.#withImportedUsers(access),
+      access: this.#withImportedUsers(access, peer),
       rates: this.broker,
       broker: this.broker,
       clock: context.clock,

@@ -97,7 +97,11 @@ export class AmqpListener {
       };
       const { ignoresProvedName } = this.access;
       const connection: AmqpConnection = new AmqpConnection(
-        amqp.connectionContext(this.configuration.name, { login, ignoresProvedName }),
+        amqp.connectionContext(
+          this.configuration.name,
+          { login, ignoresProvedName },
+          carried.address,
+        ),
         carried.link,
         carried,
       );

@@ -7,6 +7,7 @@ import type {
   MqttListenerConfiguration,
   OperationsConfiguration,
 } from "../config/configuration.ts";
+import { admitsNobody, listenersOfClients } from "../config/closed_listeners.ts";
 import type { Findings } from "../config/yaml/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { Acl } from "./acl/acl.ts";
@@ -42,21 +43,20 @@ export function* loadingCredentials(
   findings: Findings,
 ): Steps<Credentials> {
   const { mqtt, amqp, http, operations, files } = configuration;
-  const listeners = [...mqtt.listeners, ...amqp?.listeners ?? [], ...http?.listeners ?? []];
+  const listeners = listenersOfClients(configuration);
   const users = new Map<string, PasswordFile | undefined>();
   for (const { passwordFile } of listeners) {
     if (passwordFile === undefined || users.has(passwordFile)) continue;
     const of = listeners.filter((listener) => listener.passwordFile === passwordFile);
     users.set(passwordFile, yield* readUsers(passwordFile, of, files, readFile, findings));
   }
-  const access = (
-    { name, passwordFile, loginSources, allowAnonymous, ignoresProvedName }:
-      MqttListenerConfiguration,
-  ): [string, ListenerAccess] => {
+  const access = (listener: MqttListenerConfiguration): [string, ListenerAccess] => {
+    const { name, passwordFile, loginSources, allowAnonymous, ignoresProvedName } = listener;
     const passwords = passwordFile === undefined ? undefined : users.get(passwordFile);
     return [name, {
       passwords,
       allowAnonymous,
+      ...admitsNobody(listener) && { admitsNobody: true },
       ...loginSources && { loginSources },
       ...ignoresProvedName && { ignoresProvedName },
     }];
@@ -117,29 +117,26 @@ function* readPermissions(
     )
     .flatMap((listener) => listener.anonymousKey ?? []);
   for (const key of findings.empty ? new Set(unprovided) : []) {
-    const says = "cannot stand beside acl_file, whose * would grant to clients without a name; " +
+    const says = "cannot stand beside acl_file, which grants nothing to clients without a name; " +
       "write their roles under anonymous: in that file, or remove one of the two";
     findings.add(key.place, key.path, says, "true");
   }
   return acl;
 }
 
-/**
- * Returns the listeners that let clients in without authentication, although there is an ACL file.
- * These clients get the permissions of the user pattern `*`.
- */
-export function listenersWithoutIdentity(
-  { mqtt, http, auth }: Configuration,
-  acl?: Acl,
+/** Returns the listeners that admit clients without a name, to whom the ACL file gives no roles. */
+export function listenersWithoutRoles(
+  configuration: Configuration,
+  acl: Acl | undefined,
 ): readonly MqttListenerConfiguration[] {
-  if (mqtt.aclFile === undefined) return [];
-  return [...mqtt.listeners, ...http?.listeners ?? []].filter((listener) =>
-    listener.passwordFile === undefined &&
-    (auth === undefined || listener.allowAnonymous) &&
-    acl?.at(listener.name).document.anonymous === undefined &&
-    !(listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
-      !listener.ignoresProvedName)
-  );
+  if (acl === undefined) return [];
+  return listenersOfClients(configuration).filter((listener) => {
+    // The assignments of a listener in the ACL file do not apply to AMQP.
+    const name = listener.path.startsWith("broker.amqp.") ? undefined : listener.name;
+    const needsName = listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
+      !listener.ignoresProvedName;
+    return listener.allowAnonymous && !needsName && acl.at(name).document.anonymous === undefined;
+  });
 }
 
 /**

@@ -8,6 +8,7 @@ export interface ListenerAccess {
   /** Undefined if the listener has no password file. */
   readonly passwords: PasswordFile | undefined;
   readonly allowAnonymous: boolean;
+  readonly admitsNobody?: boolean;
   /** The sources that are asked about a name that the password file does not have, in order. */
   readonly loginSources?: readonly LoginSourceName[];
   /** If true, the name in a client certificate is not used as the user name. */
@@ -75,6 +76,9 @@ export async function identify(
     return badCredentials("the name holds a control character");
   }
   if (proved !== undefined) return { user: proved };
+  if (listener.admitsNobody) {
+    return badCredentials("the listener has neither logins nor allow_anonymous: true");
+  }
   const { passwords, allowAnonymous } = listener;
   // A device whose login fields are left blank sends them empty.
   const isBlank = allowAnonymous && user === "" && !password?.length;

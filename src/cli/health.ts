@@ -45,12 +45,6 @@ function addressOf(listener: ProbedListener): Address | string {
 
 async function statusOf(configuration: Configuration): Promise<string> {
   const operations = configuration.operations?.listeners ?? [];
-  const http = operations.find(servesPlainHttp);
-  if (http !== undefined) {
-    using connection = await connect(addressOf(http));
-    await connection.write(new TextEncoder().encode(REQUEST));
-    return await readStatus(connection);
-  }
   const socket = healthSocketName(configuration);
   if (socket !== undefined) {
     try {
@@ -60,6 +54,17 @@ async function statusOf(configuration: Configuration): Promise<string> {
       // A standby closes this socket when it takes over.
       if (!(error instanceof Deno.errors.ConnectionRefused) && !isReset(error)) throw error;
     }
+  }
+  const http = operations.find(servesPlainHttp);
+  if (http !== undefined) {
+    using connection = await connect(addressOf(http));
+    await connection.write(new TextEncoder().encode(REQUEST));
+    const status = await readStatus(connection);
+    // Another broker may have the port of a page that gives way.
+    if (status === "ok" && configuration.operations?.givesWay) {
+      if (fixedAddress(configuration.mqtt.listeners)) await probe(configuration.mqtt.listeners);
+    }
+    return status;
   }
   try {
     await probe(configuration.mqtt.listeners);
@@ -83,7 +88,7 @@ function servesPlainHttp(listener: OperationsListenerConfiguration): boolean {
  * process. So this sends nothing and waits until the broker closes the connection.
  */
 async function probe(listeners: readonly ProbedListener[]): Promise<void> {
-  const to = listeners.map(addressOf).find((it) => typeof it === "string" || it.port !== 0);
+  const to = fixedAddress(listeners);
   if (to === undefined) throw new Error("no listener has a fixed port");
   using connection = await connect(to);
   try {
@@ -92,6 +97,10 @@ async function probe(listeners: readonly ProbedListener[]): Promise<void> {
   } catch (error) {
     if (!isReset(error)) throw error;
   }
+}
+
+function fixedAddress(listeners: readonly ProbedListener[]): Address | string | undefined {
+  return listeners.map(addressOf).find((it) => typeof it === "string" || it.port !== 0);
 }
 
 function isReset(error: unknown): boolean {

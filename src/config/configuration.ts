@@ -88,8 +88,13 @@ interface ListenerBase {
   readonly passwordFile: string | undefined;
   /** The login sources that the listener asks, in order. It is absent if there is none. */
   readonly loginSources?: readonly LoginSourceName[];
-  /** By default it is true only if there is neither a password file nor a login source. */
+  /** By default it is true only without a password file, a login source and `lacksConsent`. */
   readonly allowAnonymous: boolean;
+  /**
+   * True if strangers can reach the listener, it has no passwords to ask for, and
+   * `allow_anonymous` is not written. Only a client certificate can then admit anybody.
+   */
+  readonly lacksConsent?: true;
   /** True for `user_from_certificate: false`. */
   readonly ignoresProvedName?: boolean;
   /** Where the `allow_anonymous: true` of this listener is written, or undefined if nowhere. */
@@ -130,6 +135,8 @@ export interface HttpConfiguration {
 export interface OperationsConfiguration extends Fields<"broker.operations"> {
   /** There is at least one. */
   readonly listeners: readonly OperationsListenerConfiguration[];
+  /** True for a page that nothing names. The broker starts without it if its port is taken. */
+  readonly givesWay?: true;
 }
 
 export type OperationsListenerConfiguration =

@@ -15,9 +15,8 @@ export function tokenFor(settings: Settings): string | undefined {
   return hasStartLink(settings) ? randomBytes(18).toString("base64url") : undefined;
 }
 
-/** A file that sets every key that an early release required keeps that release's default. */
 export function hasStartLink(settings: Settings): boolean {
-  const wanted = settings.block("broker").flag("start_link") ?? !settings.complete;
+  const wanted = settings.block("broker").flag("start_link") ?? true;
   return wanted && !hidesPayloads(settings);
 }
 

@@ -1,5 +1,6 @@
 /** Prints the startup banner to standard error, so that standard output holds only log lines. */
 import type { Broker } from "../broker/broker.ts";
+import { admitsNobody } from "../config/closed_listeners.ts";
 import { isLoopback } from "../config/values/address.ts";
 import type { Configuration, MqttListenerConfiguration } from "../config/configuration.ts";
 import { counted } from "../platform/text/counted.ts";
@@ -76,6 +77,7 @@ function clientRows(
       isLocal(listener) ? "this machine only" : "open to other machines",
       listener.allowAnonymous && !tls?.requireCertificate ? "no login" : "login required",
     ];
+    if (admitsNobody(listener)) return [protocol, `${addresses[i]} (admits nobody: no logins)`];
     return [protocol, `${addresses[i]} (${facts.join(", ")})`];
   });
 }
@@ -85,7 +87,8 @@ function pageRows(
   { operations: addresses, token }: BoundAddresses,
 ): BannerRow[] {
   return (operations?.listeners ?? []).flatMap((listener, i): BannerRow[] => {
-    if (listener.kind === "unix") return [];
+    // A page that gave way to another program has no address.
+    if (listener.kind === "unix" || addresses[i] === undefined) return [];
     const address = addresses[i].replace(/^(0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
     const openTo = isLoopback(listener.address) ? "this machine only" : "open to other machines";
     const scheme = listener.tls === undefined ? "http" : "https";

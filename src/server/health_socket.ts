@@ -1,8 +1,9 @@
 /**
- * An abstract Unix socket on which a standby broker answers `saguin --health` (Linux only).
+ * An abstract Unix socket on which a broker without a page answers `saguin --health` (Linux only).
  *
  * A standby opens no MQTT listener, so it needs this socket if it has no HTTP listener. The broker
- * closes the socket when it becomes active. An active broker opens only its configured listeners.
+ * closes the socket when it becomes active. An active broker opens it only if its page gave way, since
+ * another program would then answer in its place.
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";
@@ -13,7 +14,8 @@ import { fromStartFolder } from "../platform/start_folder.ts";
 /** Returns undefined if this broker has no such socket. Different brokers get different names. */
 export function healthSocketName(configuration: Configuration): string | undefined {
   const { file, mqtt, operations, standby } = configuration;
-  if (Deno.build.os !== "linux" || !standby || operations?.listeners.length) return undefined;
+  const mayLackPage = operations === undefined ? standby : operations.givesWay;
+  if (Deno.build.os !== "linux" || !mayLackPage) return undefined;
   const addresses = mqtt.listeners.map((it) => it.kind === "unix" ? it.socket : it.address.text);
   const path = resolve(fromStartFolder(file));
   const hash = createHash("sha256").update(JSON.stringify([path, addresses]));
@@ -25,7 +27,7 @@ export class HealthSocket {
 
   constructor(private readonly configuration: Configuration, private readonly log: Log) {}
 
-  standBy(): void {
+  answer(status: "standby" | "ok"): void {
     const path = healthSocketName(this.configuration);
     if (path === undefined) return;
     try {
@@ -35,7 +37,7 @@ export class HealthSocket {
       this.log.debug("saguin --health cannot reach this broker", { error: errorText(error) });
       return;
     }
-    void this.#serve(this.#listener);
+    void this.#serve(this.#listener, status);
   }
 
   close(): void {
@@ -44,12 +46,12 @@ export class HealthSocket {
   }
 
   /** Takes one connection at a time, so that callers cannot use up the file descriptors. */
-  async #serve(listener: Deno.UnixListener): Promise<void> {
+  async #serve(listener: Deno.UnixListener, status: string): Promise<void> {
     while (this.#listener === listener) {
       try {
         using connection = await listener.accept();
         await connection.write(
-          new TextEncoder().encode(JSON.stringify({ status: "standby" })),
+          new TextEncoder().encode(JSON.stringify({ status })),
         );
       } catch (error) {
         if (this.#listener !== listener) return;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { listenersWithoutIdentity, loadCredentials } from "../../src/auth/credentials.ts";
+import { listenersWithoutRoles, loadCredentials } from "../../src/auth/credentials.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
 import { accepted, broker, FILE, load } from "../config/support.ts";
 import { cheapHash, utf8 } from "./support.ts";
@@ -149,8 +149,13 @@ Deno.test("the ACL file is read against the channels of the configuration", () =
 });
 
 function unidentified(...lines: readonly string[]): string[] {
-  const text = broker("mqtt:", ...lines.map((line) => `  ${line}`));
-  return listenersWithoutIdentity(accepted(load(text))).map(({ name }) => name);
+  const configuration = accepted(load(broker("mqtt:", ...lines.map((line) => `  ${line}`))));
+  const file = new TextEncoder().encode(
+    "roles: {r: [{topic: x, allow: [read]}]}\nusers: {'*': [r]}",
+  );
+  const read = (path: string) => path === "/acl" ? file : new Uint8Array();
+  const { acl } = loadCredentials(configuration, read, new Findings());
+  return listenersWithoutRoles(configuration, acl).map(({ name }) => name);
 }
 
 Deno.test("beside an ACL file a listener that asks nobody who they are is told", () => {

@@ -38,11 +38,6 @@ async function run(
   return { code, ...outcome };
 }
 
-/** The warning about the listener that a complete file gets if it writes none. */
-const OPEN =
-  "warning: broker.mqtt.listen.tcp (:1883) admits anonymous clients from other machines; " +
-  "write a password_file, a loopback address, or allow_anonymous: true\n";
-
 const BROKEN = LEAST.replace("id: b", "id: b\n  log_level: loud");
 
 Deno.test("--version prints the one version", async () => {
@@ -132,7 +127,7 @@ Deno.test("--check-config lists the channels and starts nothing", async () => {
     withoutRetention(outcome.stdout),
     'c.yaml: ok\nchannel "a" (append)\nchannel "q" (queue)\n',
   );
-  assert.equal(outcome.stderr, OPEN);
+  assert.equal(outcome.stderr, "");
   assert.equal(outcome.started, undefined);
 });
 
@@ -141,7 +136,7 @@ Deno.test("--check-config says that a retired line or variable can go, and not a
   const { code, stdout, stderr } = await run(check, `defaults: 2027\n${LEAST}`);
   assert.deepEqual(
     [code, stdout, stderr],
-    [0, "c.yaml: ok\nc.yaml:1: defaults is no longer needed, so the line can go.\n", OPEN],
+    [0, "c.yaml: ok\nc.yaml:1: defaults is no longer needed, so the line can go.\n", ""],
   );
   const variable = { overrides: { variables: { SAGUIN_DEFAULTS: "2027" } } };
   assert.equal(
@@ -155,7 +150,7 @@ Deno.test("--check-config lists AMQP listeners and ingest routes", async () => {
     `${LEAST.replace("storage:", "amqp: {listen: {tcp: {address: 127.0.0.1:5672}}}\n  storage:")}` +
     "ingest:\n  routes: ['plant/#:readings', {filter: a/+, table: other}]\n";
   const outcome = await run(["--check-config", "c.yaml"], text);
-  assert.deepEqual([outcome.code, outcome.stderr], [0, OPEN]);
+  assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
   assert.equal(
     withoutRetention(outcome.stdout),
     'c.yaml: ok\nAMQP listener "tcp" (127.0.0.1:5672)\n' +
@@ -181,7 +176,7 @@ Deno.test("--check-config and a start refuse identically, on standard error", as
 
 Deno.test("--output puts the document alone on standard output", async () => {
   const outcome = await run(["--check-config", "c.yaml", "--output"]);
-  assert.deepEqual([outcome.code, outcome.stderr], [0, OPEN + "c.yaml: ok\n"]);
+  assert.deepEqual([outcome.code, outcome.stderr], [0, "c.yaml: ok\n"]);
   assert.match(outcome.stdout, /^broker:\n {2}id: b\n/);
   const again = await run(["--check-config", "c.yaml", "--output"], outcome.stdout);
   assert.deepEqual([again.code, again.stdout], [0, outcome.stdout]);

@@ -43,9 +43,9 @@ Deno.test("the quickstart loads and holds one channel of each type", () => {
   assert.deepEqual([jobs.visibilityTimeoutMs, jobs.maxAttempts], [30_000, 5]);
 });
 
-Deno.test("the quickstart serves MQTT on all interfaces, as it did in the releases", () => {
+Deno.test("the quickstart serves MQTT to this machine only", () => {
   const [listener] = accepted(load(fixture("quickstart.yaml"))).mqtt.listeners;
-  assert.deepEqual(listener.address, parseAddress(":1883"));
+  assert.deepEqual(listener.address, parseAddress("127.0.0.1:1883"));
 });
 
 for (

@@ -120,7 +120,7 @@ Deno.test("ports clash across kinds, with operations, and with the default liste
   );
   assert.match(
     found(broker("operations: {listen: {tcp: {address: 127.0.0.1:1883}}}"))[0],
-    /wants the port of the MQTT listener ":1883" that opens when none is written; give each/,
+    /wants the port of broker\.mqtt\.listen\.tcp "127\.0\.0\.1:1883" at .*; give each/,
   );
 });
 
@@ -244,7 +244,7 @@ Deno.test("an origin is scheme, host and port and nothing else", () => {
 
 Deno.test("the file in force decides who may come in, unless it is written", () => {
   const admits = (keys: string, listener: string) => {
-    const [it] = listeners(mqtt(keys, "listen:", `  tcp: {address: :1${listener}}`));
+    const [it] = listeners(mqtt(keys, "listen:", `  tcp: {address: 127.0.0.1:1${listener}}`));
     return [it.passwordFile, it.allowAnonymous];
   };
   assert.deepEqual(admits("min_protocol_version: 5", ""), [undefined, true]);
@@ -352,7 +352,7 @@ Deno.test("operations listeners come resolved: the block's file, or the listener
   const [, plant, unix] = operations.listeners;
   assert.equal(plant.kind === "tcp" && plant.tls?.certFile, "/c");
   assert.ok(unix.kind === "unix" && unix.proxyProtocol && unix.mode === 0o660);
-  assert.equal(accepted(load(broker())).operations, undefined);
+  assert.equal(accepted(load(broker("start_link: false"))).operations, undefined);
 });
 
 Deno.test("a listener's name holds nothing that a label or a log line could not", () => {

@@ -12,7 +12,8 @@ const NORTH = "/etc/saguin/north.yaml";
 /** Channels and providers without their places, which a rewritten file moves. */
 function resolved(text: string, others: Record<string, string> = {}) {
   return JSON.stringify(accepted(load(text, others)), (key, value) => {
-    if (key === "place" || key === "file") return undefined;
+    // The output names the page, so that it no longer gives way.
+    if (key === "place" || key === "file" || key === "givesWay") return undefined;
     return value instanceof Map ? [...value] : value;
   });
 }

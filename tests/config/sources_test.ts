@@ -1,7 +1,7 @@
 /** Where a setting comes from: a flag, a variable, the file or a default. */
 import assert from "node:assert/strict";
 import { loadCredentials } from "../../src/auth/credentials.ts";
-import { anonymousBeyondLoopback } from "../../src/config/checks/listeners.ts";
+import { closedListeners } from "../../src/config/closed_listeners.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { writeOut } from "../../src/config/output.ts";
@@ -32,6 +32,9 @@ function database(...what) {
   return storage.providers.get(storage.default).filePath;
 }
 
+const closed = (text, environment = {}) =>
+  closedListeners(accepted(given(text, environment)), environment);
+
 const refusal = (...what) => given(...what).findings ?? "accepted";
 
 Deno.test("a file with only channels gets loopback listeners, a database beside it, no period and 256MiB", () => {
@@ -48,15 +51,21 @@ Deno.test("a file with only channels gets loopback listeners, a database beside 
   assert.equal(database(undefined), `${Deno.cwd()}/saguin-data/saguin.db`);
 });
 
-Deno.test("02b 20.1 a complete file keeps :1883 and has no page, but not if it lacks any once required key", () => {
-  assert.equal(addresses(LEAST), ":1883||");
-  const required = [/ {2}id: b\n/, /.*default: disk\n/, /.*_period.*\n/, /.*_bytes.*\n/];
-  for (const key of [...required, /type: sqlite, /, /, file_path: [^}]*/, /, snapshot_dir: none/]) {
-    assert.equal(addresses(LEAST.replace(key, "")), "127.0.0.1:1883||127.0.0.1:9883", String(key));
+Deno.test("02b 20.1 a listener without an address is on the loopback, however much else is written", () => {
+  for (const text of [LEAST, broker("operations:"), broker("mqtt: {listen: {tcp: {}}}")]) {
+    assert.equal(addresses(text), "127.0.0.1:1883||127.0.0.1:9883");
   }
-  assert.equal(addresses(broker("operations:")), "127.0.0.1:1883||127.0.0.1:9883");
-  const filled = { SAGUIN_BROKER__ID: "b" };
-  assert.match(addresses(LEAST.replace(required[0], ""), filled), /^127/);
+  assert.equal(addresses(broker("mqtt: {listen: {}}")), "127.0.0.1:1883||127.0.0.1:9883");
+  assert.match(refusal(broker("mqtt: {listen: {tcp: []}}")), /listen\.tcp/);
+});
+
+Deno.test("05 2.1 only a page that nothing names gives way, also to a listener of its own file", () => {
+  const givesWay = (...what) => accepted(given(...what)).operations.givesWay === true;
+  assert.ok(givesWay(LEAST) && givesWay(undefined) && givesWay(LEAST, LOGIN));
+  assert.ok(!givesWay(broker("operations:")) && !givesWay(LEAST, { SAGUIN_HTTP_PORT: "9883" }));
+  assert.equal(addresses(broker("start_link: false")), "127.0.0.1:1883||");
+  assert.equal(addresses(broker("mqtt: {listen: {ws: {address: ':9883'}}}"), LOGIN), ":9883||");
+  assert.equal(addresses(LEAST, {}, { port: "9883" }), "127.0.0.1:9883||");
 });
 
 Deno.test("keys that lone carriage returns hide in a comment are not replaced by defaults", () => {
@@ -86,43 +95,67 @@ Deno.test("flags outrank __ variables, which outrank the file, which outranks sh
   const short = { SAGUIN_MQTT_PORT: "2", SAGUIN_BIND: "::1", SAGUIN_DATA: "/short" };
   const long = { ...short, SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: "127.0.0.3:3" };
   assert.equal(addresses("", short), "[::1]:2||[::1]:9883");
-  assert.equal(addresses(text, short), "127.0.0.1:1||");
-  assert.equal(addresses(text, long), "127.0.0.3:3||");
-  assert.equal(addresses(text, long, { port: "4" }), "127.0.0.3:4||");
+  assert.equal(addresses(text, short), "127.0.0.1:1||[::1]:9883");
+  assert.equal(addresses(text, long), "127.0.0.3:3||[::1]:9883");
+  assert.equal(addresses(text, long, { port: "4" }), "127.0.0.3:4||[::1]:9883");
   assert.equal(
     addresses(LEAST, { SAGUIN_MQTT_PORT: "2", SAGUIN_HTTP_PORT: "3" }),
-    ":2||127.0.0.1:3",
+    "127.0.0.1:2||127.0.0.1:3",
   );
   assert.equal(database("", short), "/short/saguin.db");
   assert.equal(database(text, short), "/data/b.db");
   assert.equal(database(text, short, { data: "/flag/" }), "/flag/b.db");
 });
 
-Deno.test("SAGUIN_BIND opens listeners only with a login or a choice of anonymous access", () => {
+Deno.test("SAGUIN_BIND lets other machines in only with a login or a choice of anonymous access", () => {
   const open = { SAGUIN_BIND: "0.0.0.0", SAGUIN_AMQP_PORT: "5672" };
   for (const text of [undefined, "channels:"]) {
-    assert.match(refusal(text, open), /SAGUIN_BIND:\n.*no login; set SAGUIN_USER/);
+    assert.equal(addresses(text, open), "0.0.0.0:1883|0.0.0.0:5672|127.0.0.1:9883");
+    const [mqtt, amqp] = closed(text, open);
+    assert.match(mqtt.cures, /^set SAGUIN_USER .* SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true$/);
+    const cured = Object.fromEntries([amqp.cures.split(" ").at(-1).split("=")]);
+    assert.deepEqual(closed(text, { ...open, ...cured }), [mqtt]);
+    assert.deepEqual(closed(text, { ...open, ...LOGIN }), []);
     assert.equal(addresses(text, { ...open, ...LOGIN }), "0.0.0.0:1883|0.0.0.0:5672|0.0.0.0:9883");
     const anonymous = (value) => ({ ...open, SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS: value });
     assert.equal(addresses(text, anonymous("TRUE")), "0.0.0.0:1883|0.0.0.0:5672|127.0.0.1:9883");
+    assert.deepEqual(closed(text, anonymous("true")), []);
     assert.match(refusal(text, anonymous("false")), /admits nobody/);
     const users = { ...open, SAGUIN_BROKER__AUTH__USERS: "{}" };
     assert.equal(addresses(text, users), "0.0.0.0:1883|0.0.0.0:5672|127.0.0.1:9883");
     const unasked = { ...users, SAGUIN_BROKER__MQTT__LISTEN__TCP__LOGIN_SOURCES: "[]" };
-    assert.match(refusal(text, unasked), /no login/);
+    assert.match(refusal(text, unasked), /admits nobody/);
   }
   const address = { SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: ":1883" };
-  assert.match(refusal(undefined, address), /no login/);
+  assert.match(closed(undefined, address)[0].cures, /^set SAGUIN_USER/);
   assert.equal(addresses(undefined, { SAGUIN_BIND: "*", ...LOGIN }), ":1883||:9883");
 });
 
-Deno.test("anonymous access from other machines is warned of unless it is written", () => {
-  const warned = (...lines) => anonymousBeyondLoopback(accepted(load(broker(...lines)))).length;
-  assert.equal(warned(), 1);
-  assert.equal(warned("mqtt: {listen: {ws: {address: 192.0.2.1:1}, tcp: {address: '*:2'}}}"), 2);
-  assert.equal(warned("mqtt: {allow_anonymous: true}"), 0);
-  assert.equal(warned("mqtt: {password_file: /p}"), 0);
-  assert.equal(warned("mqtt: {listen: {tcp: {address: localhost:1}}}"), 0);
+Deno.test("a listener that faces the network admits nobody without logins or a written consent", () => {
+  const paths = (...lines) => closed(broker(...lines)).map(({ path }) => path.slice(7));
+  const both = "listen: {ws: {address: 192.0.2.1:1}, tcp: {address: '*:2'}}";
+  assert.deepEqual(paths(`mqtt: {${both}}`), ["mqtt.listen.tcp", "mqtt.listen.ws"]);
+  assert.deepEqual(paths(`mqtt: {${both}, allow_anonymous: true}`), []);
+  assert.deepEqual(paths(`mqtt: {${both}, password_file: /p}`), []);
+  assert.deepEqual(paths(`mqtt: {${both}}`, "auth: {users: {}}"), []);
+  assert.deepEqual(paths("mqtt: {listen: {tcp: {address: localhost:1}}}"), []);
+  const others = ["amqp", "http"].map((it, i) => `${it}: {listen: {tcp: {address: ':${i + 1}'}}}`);
+  assert.deepEqual(paths(...others), ["amqp.listen.tcp", "http.listen.tcp"]);
+  assert.deepEqual(paths(...others, "mqtt: {allow_anonymous: true}"), ["amqp.listen.tcp"]);
+});
+
+Deno.test("TLS admits nameless clients from the network only if each must show a certificate", () => {
+  const admits = (tls, more = "") => {
+    const keys = `address: ':1', tls: {cert_file: /c, key_file: /k${tls}}${more}`;
+    const text = broker(`mqtt: {listen: {tcp: {${keys}}}}`);
+    if (closed(text).length > 0) return "nobody";
+    return accepted(given(text)).mqtt.listeners[0].allowAnonymous ? "nameless" : "named";
+  };
+  const optional = ", client_ca_file: /ca, require_certificate: false";
+  assert.equal(admits(""), "nobody");
+  assert.equal(admits(optional), "named");
+  assert.equal(admits(optional, ", user_from_certificate: false"), "nobody");
+  assert.equal(admits(", client_ca_file: /ca", ", user_from_certificate: false"), "nameless");
 });
 
 Deno.test("the variables of Kubernetes, empty ones and unknown ones change nothing", () => {
@@ -215,7 +248,7 @@ Deno.test("a reference gives a value and never YAML, and only SAGUIN_ variables 
   const { brokerId, limits } = accepted(given(text, { SAGUIN_SITE: "a: ${env:SAGUIN_X}, $&" }));
   assert.deepEqual([brokerId, limits.maxConnections], ["at-a: ${env:SAGUIN_X}, $&", 7]);
   assert.match(refusal("broker: {id: '${env:HOME}'}", { HOME: "/h" }), /HOME cannot be read/);
-  assert.equal(accepted(given(LEAST.replace("id: b", "id: ${env:HOME}"))).brokerId, "${env:HOME}");
+  assert.match(refusal(LEAST.replace("id: b", "id: '${env:HOME}'")), /HOME cannot be read/);
 });
 
 Deno.test("no secret is in the output or in an error, and the output loads to the same login", () => {

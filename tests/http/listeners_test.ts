@@ -40,7 +40,6 @@ Deno.test("a listener that is open by accident, or admits nobody, is an error", 
   const tcp = (keys: string) => `${LOCAL}, http: {listen: {tcp: {${keys}}}}`;
   for (
     const [keys, finding] of [
-      [tcp('address: ":9884"'), /other machines and asks nobody/],
       [tcp("allow_anonymous: false"), /admits nobody/],
       [tcp("name: tcp"), /also the name of an MQTT listener/],
       [tcp('address: "127.0.0.1:1883"'), /wants the port of/],

@@ -72,6 +72,8 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
   const lines = [
     "broker:",
     "  id: test",
+    // Brokers that run side by side must not take the page's port from a test that needs it.
+    ...config.broker?.includes("start_link:") ? [] : ["  start_link: false"],
     `  log_level: ${config.logLevel ?? "info"}`,
     "  mqtt:",
     "    listen:",

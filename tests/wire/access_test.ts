@@ -537,6 +537,6 @@ Deno.test("a listener without identities beside an ACL file is warned of at the 
     (place) => configuration(place, { acl: files.acl }, { listen }),
     place,
   );
-  const warning = await broker.line(/level=WARN.*admits anonymous clients/);
+  const warning = await broker.line(/level=WARN.*admits clients without a name/);
   assert.match(warning, /listener=unknown/);
 });

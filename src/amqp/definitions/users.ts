@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+import { addressFault, isLoopback, parseAddress } from "../../config/values/address.ts";
 import { ApiError, type Json, wordFrom } from "../management/json.ts";
 import type { Parsed } from "./table.ts";
 
@@ -8,6 +9,15 @@ const ALGORITHMS = ["sha256", "sha512", "md5"].map((name) => ALGORITHM_PREFIX + 
 
 /** The length of the salt that begins each of RabbitMQ's password hashes. */
 const SALT_BYTES = 4;
+
+/** Everybody knows its password, so RabbitMQ too admits it only from the loopback. */
+export const LOOPBACK_USER = "guest";
+
+/** @param peer the client's `host:port` */
+export function mayLogInFrom(user: string, peer: string): boolean {
+  return user !== LOOPBACK_USER ||
+    addressFault(peer) === undefined && isLoopback(parseAddress(peer));
+}
 
 type PasswordTest = (password: Uint8Array) => boolean;
 

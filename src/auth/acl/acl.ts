@@ -77,7 +77,7 @@ export class Acl {
   /** Returns the matching entries, the most specific first. Only the first takes effect. */
   matching(user: string): readonly UserEntry[] {
     const { anonymous } = this.document;
-    if (user === "" && anonymous !== undefined) return [anonymous];
+    if (user === "") return anonymous === undefined ? [] : [anonymous];
     const exact = this.#exact.get(user);
     const open = [...this.#open.within(user, user)]
       .filter(({ pattern }) => pattern.matches(user))

@@ -1,15 +1,9 @@
 import { clash, isLoopback, parseAddress } from "../values/address.ts";
 import { configuredSources, sourcesAt } from "../resolve/auth.ts";
-import type {
-  Configuration,
-  TcpListenerConfiguration,
-  WsListenerConfiguration,
-} from "../configuration.ts";
 import { at, type Findings } from "../yaml/finding.ts";
 import { quoted } from "../../platform/text/visible.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 import { HTTP_LISTENER_NAMES } from "../table/http.ts";
-import { DEFAULT_MQTT_ADDRESS } from "../table/listeners.ts";
 import { cleanPath } from "./storage.ts";
 
 export interface ListenerBlock {
@@ -36,17 +30,10 @@ export function httpListenersOf(broker: Block | undefined): readonly ListenerBlo
   }));
 }
 
-/**
- * Returns the MQTT listeners that admit anonymous clients from other machines, although the
- * configuration does not say `allow_anonymous: true`.
- */
-export function anonymousBeyondLoopback(
-  { mqtt }: Configuration,
-): (TcpListenerConfiguration | WsListenerConfiguration)[] {
-  return mqtt.listeners.filter((listener) => listener.kind !== "unix").filter((listener) =>
-    listener.allowAnonymous && listener.anonymousKey === undefined &&
-    !listener.tls?.requireCertificate && !isLoopback(listener.address)
-  );
+/** Returns true if other machines can reach the listener. */
+export function facesNetwork(listener: Block): boolean {
+  const address = listener.text("address");
+  return address !== undefined && !isLoopback(parseAddress(address));
 }
 
 export function checkListeners(settings: Settings, findings: Findings): void {
@@ -63,7 +50,7 @@ export function checkListeners(settings: Settings, findings: Findings): void {
   }
 
   const all = [...mqttListeners, ...operationsListeners, ...amqpListeners, ...httpListeners];
-  checkPorts(all, mqttListeners.length === 0 && !(mqtt !== undefined && isBlamed(mqtt)), findings);
+  checkPorts(all, findings);
   checkSockets(all, findings);
   for (const { block } of all) checkCertificateRule(block, findings);
   if (mqtt !== undefined) {
@@ -94,19 +81,9 @@ function checkNames(listeners: readonly ListenerBlock[], findings: Findings): vo
   }
 }
 
-function checkPorts(
-  listeners: readonly ListenerBlock[],
-  withDefault: boolean,
-  findings: Findings,
-): void {
+function checkPorts(listeners: readonly ListenerBlock[], findings: Findings): void {
   const opened: { readonly where: string; readonly address: ReturnType<typeof parseAddress> }[] =
     [];
-  if (withDefault) {
-    opened.push({
-      where: `the MQTT listener ${quoted(DEFAULT_MQTT_ADDRESS)} that opens when none is written`,
-      address: parseAddress(DEFAULT_MQTT_ADDRESS),
-    });
-  }
   for (const { block } of listeners) {
     const setting = block.settings.get("address");
     if (setting === undefined) continue;
@@ -194,10 +171,6 @@ function checkAnonymous(
       findings.add(broad.place, broad.path, says, broad.text);
     }
   }
-  if (configuredSources(broker).length > 0) return;
-  if (listeners.length === 0 && !shared && broad?.value === false) {
-    findings.add(broad.place, broad.path, says, broad.text);
-  }
 }
 
 /**
@@ -219,14 +192,6 @@ function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings:
       "client_ca_file of a listener";
     findings.add(acl.place, acl.path, says, acl.text);
   }
-}
-
-/**
- * Returns true if a configuration block, or its `listen` block, has an invalid key. The caller then
- * does not assume the default listener, because the invalid key may be a misspelt listener.
- */
-function isBlamed(block: Block): boolean {
-  return block.blamed || block.blocks.get("listen")?.blamed === true;
 }
 
 /** A listener that other machines can reach must require a password or a client certificate. */

@@ -25,38 +25,29 @@ function portVariable(service: Service) {
   return service === "http" ? undefined : PORT_VARIABLES[service];
 }
 
-/**
- * Returns the paths of the blocks with a listener that has no address. Early saguin versions
- * required `address`, so a file without it is for a newer version.
- */
-export function blocksWithoutAddress(root: MapNode): string[] {
-  return SERVICES.filter((service) => {
-    const block = lookUp(root, "broker", service);
-    if (block === undefined) return false;
-    const listen = lookUp(block, "listen");
-    if (listen?.form !== "map" || listen.entries.length === 0) return service !== "mqtt";
-    return ["tcp", "ws"].some((kind) =>
-      lookUp(listen, kind)?.form === "empty" ||
-      mappings(lookUp(listen, kind)).some((listener) => lookUp(listener, "address") === undefined)
-    );
-  }).map((service) => `broker.${service}`);
+/** Returns true if the file or a variable asks for the page, which then must get its port. */
+export function namesPage(root: MapNode, { variables }: Overrides): boolean {
+  return lookUp(root, "broker", "operations") !== undefined ||
+    PORT_VARIABLES.operations in variables;
 }
 
-/** Returns true if the start prints a link, and so opens the page that the link leads to. */
-export function wantsStartLink(root: MapNode, complete: boolean): boolean {
-  const written = textAt(root, "broker", "start_link");
-  return written === undefined ? !complete : /^true$/i.test(written);
+/**
+ * Returns true if the broker serves the page although nothing names it. It does not after
+ * `start_link: false`, or if another listener of the file has the page's port.
+ */
+export function hasDefaultPage(root: MapNode, { variables, port }: Overrides): boolean {
+  if (/^false$/i.test(textAt(root, "broker", "start_link") ?? "")) return false;
+  const written = SERVICES.flatMap((service) =>
+    ["tcp", "ws"].flatMap((kind) => mappings(lookUp(root, "broker", service, "listen", kind)))
+  ).map((listener) => textAt(listener, "address")?.split(":").at(-1));
+  return ![...written, port, variables.SAGUIN_MQTT_PORT, variables.SAGUIN_AMQP_PORT]
+    .some((taken) => Number(taken) === DEFAULT_PORTS.operations.plain);
 }
 
 export class DefaultListeners {
-  /**
-   * A `complete` file sets every key that early saguin versions required. It keeps the old
-   * defaults: MQTT on all interfaces, and no HTTP listener.
-   */
   constructor(
     private readonly root: MapNode,
     private readonly overrides: Overrides,
-    private readonly complete: boolean,
     private readonly findings: Findings,
   ) {}
 
@@ -85,10 +76,8 @@ export class DefaultListeners {
     if (listen?.form === "map" && listen.entries.length > 0) {
       return asked && lookUp(listen, "tcp") === undefined;
     }
-    if (asked) return true;
-    if (service === "mqtt") return !this.complete || variables.SAGUIN_BIND !== undefined;
-    return block !== undefined ||
-      (service === "operations" && wantsStartLink(this.root, this.complete));
+    return asked || service === "mqtt" || block !== undefined ||
+      (service === "operations" && hasDefaultPage(this.root, this.overrides));
   }
 
   #fillAddress(service: Service, kind: "tcp" | "ws", listener: MapNode): void {
@@ -113,28 +102,20 @@ export class DefaultListeners {
 
   /** An empty result means all interfaces. */
   #host(service: Service, listener: MapNode): string {
-    const listen = lookUp(this.root, "broker", service, "listen");
-    const alone = listen?.form === "map" && listen.entries.length === 1;
-    const openByDefault = this.complete && service === "mqtt" && alone &&
-      listener.entries.length === 0;
     const bind = this.overrides.variables.SAGUIN_BIND;
-    if (bind === undefined) return openByDefault ? "" : LOOPBACK_HOST;
+    if (bind === undefined) return LOOPBACK_HOST;
     const host = bind === "*" ? "" : /^[^[].*:|^:/.test(bind) ? `[${bind}]` : bind;
     if (addressFault(`${host}:0`) !== undefined) {
       this.#refuseBind("is no address; write one without a port, or * for all interfaces");
       return LOOPBACK_HOST;
     }
-    if (openByDefault || isLoopback(parseAddress(`${host}:0`))) return host;
+    if (isLoopback(parseAddress(`${host}:0`))) return host;
     if (this.#hasLogin(service, listener)) return host;
     if (service === "operations") return LOOPBACK_HOST;
     const anonymous = lookUp(listener, "allow_anonymous") ??
       lookUp(this.root, "broker", "mqtt", "allow_anonymous");
-    if (anonymous === undefined) {
-      this.#refuseBind(NEEDS_LOGIN);
-      return LOOPBACK_HOST;
-    }
     // An AMQP listener does not inherit this key.
-    if (service === "amqp") put(listener, "allow_anonymous", anonymous);
+    if (service === "amqp" && anonymous !== undefined) put(listener, "allow_anonymous", anonymous);
     return host;
   }
 
@@ -174,6 +155,3 @@ export class DefaultListeners {
     return 0;
   }
 }
-
-export const NEEDS_LOGIN = "lets other machines connect, and there is no login; set SAGUIN_USER " +
-  "and SAGUIN_PASSWORD, or admit everybody with SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true";

@@ -43,11 +43,9 @@ export function defaultLocation(provider: string, type: "sqlite" | "memory"): st
   return type === "sqlite" ? `${stem}.db` : `${stem}-snapshots`;
 }
 
-/** Returns the names of the providers that lacked a key which early saguin versions required. */
-export function completeStorage(root: MapNode, { data, variables }: Overrides): Set<string> {
-  const filled = new Set<string>();
+export function completeStorage(root: MapNode, { data, variables }: Overrides): void {
   const storage = section(root, "broker", "storage");
-  if (storage === undefined) return filled;
+  if (storage === undefined) return;
   const given = data ?? variables.SAGUIN_DATA;
   const place = given === undefined
     ? root.place
@@ -67,14 +65,12 @@ export function completeStorage(root: MapNode, { data, variables }: Overrides): 
       names.push(name);
       const provider = section(group, name);
       if (provider === undefined) continue;
-      if (lookUp(provider, "type") === undefined) filled.add(name);
       fill(provider, "type", typeByKeys(provider));
       const type = textAt(provider, "type");
       if (type !== "sqlite" && type !== "memory") continue;
       const key = type === "sqlite" ? "file_path" : "snapshot_dir";
       const written = textAt(provider, key);
       if (lookUp(provider, key) === undefined) {
-        filled.add(name);
         put(provider, key, inFolder(defaultLocation(name, type)));
         if (type === "sqlite") fill(provider, "page_size", GATEWAY_PAGE_SIZE);
       } else if (data !== undefined && written && !(type === "memory" && written === "none")) {
@@ -85,7 +81,6 @@ export function completeStorage(root: MapNode, { data, variables }: Overrides): 
   // The order of several providers must not decide where data goes, so the first is not chosen.
   const chosen = names.length === 1 ? names[0] : names.find((it) => it === DEFAULT_PROVIDER_NAME);
   if (chosen !== undefined) fill(storage, "default", chosen);
-  return filled;
 }
 
 function typeByKeys(provider: MapNode): string {

@@ -17,14 +17,6 @@ import {
   word,
 } from "./kinds.ts";
 
-/**
- * The address on which MQTT listens if an old-format configuration file defines no MQTT listener.
- * All other configurations listen on `LOOPBACK_HOST` by default.
- *
- * A file counts as old-format if it sets every key that early saguin versions required.
- */
-export const DEFAULT_MQTT_ADDRESS = ":1883";
-
 export const LOOPBACK_HOST = "127.0.0.1";
 
 export const DEFAULT_PORTS = {
@@ -267,9 +259,7 @@ export const LISTENER_KEYS = [
   {
     path: "broker.mqtt.listen",
     kind: block,
-    default: {
-      says: `tcp on ${LOOPBACK_HOST}:1883; for a complete file, on ${DEFAULT_MQTT_ADDRESS}`,
-    },
+    default: { says: `tcp on ${LOOPBACK_HOST}:1883` },
     doc: "The [listeners](#listeners).",
   },
   {
@@ -320,8 +310,7 @@ export const LISTENER_KEYS = [
     path: "broker.operations",
     kind: optionalBlock,
     doc: "Enables the web page, health checks, metrics and the API. They are on without this " +
-      "block too, unless `broker.start_link` is false, which is its default in a [complete " +
-      "file](#complete-files).",
+      "block too, unless `broker.start_link` is false or their port is taken.",
   },
   {
     path: "broker.operations.listen",

@@ -53,6 +53,7 @@ const WORDS = new Map(Object.entries({
   suspended_binding: "An AMQP binding is suspended, because its user lacks the permission",
   tokens: "It cannot check tokens",
   unstored_sessions: "Durable sessions are not stored, because storage is full",
+  closed_listener: "Listener % admits nobody, because it faces the network and has no logins",
   unused_data: "Storage % has started empty, while earlier data lies unused",
   unused_provider: "Storage % has settings, but stores nothing",
   users: "Its run-time users conflict with its files, or a change of one was not stored",

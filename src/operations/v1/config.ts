@@ -5,7 +5,6 @@
 import { asJson } from "../../config/values/kinds.ts";
 import { hidden } from "../../config/output.ts";
 import type { Block, Settings } from "../../config/settings.ts";
-import { DEFAULT_MQTT_ADDRESS } from "../../config/table/listeners.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../config/table/schema.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../../listeners/http/message.ts";
 import type { SecretValues } from "../../platform/text/secret_values.ts";
@@ -26,7 +25,7 @@ export class ConfigRoute {
   readonly #whole: Tree;
 
   constructor(settings: Settings) {
-    this.#whole = withDefaultListener(blockTree(settings, SCHEMA_ROOT, settings.secrets));
+    this.#whole = blockTree(settings, SCHEMA_ROOT, settings.secrets);
   }
 
   answer(query: URLSearchParams): HttpResponse {
@@ -51,15 +50,6 @@ function at(tree: Tree, path: readonly string[]): unknown {
     found = Object.hasOwn(found as Tree, key) ? (found as Tree)[key] : {};
   }
   return found;
-}
-
-/** Adds the listener that the broker really opens if no MQTT listener is configured. */
-function withDefaultListener(tree: Tree): Tree {
-  if (Object.keys(at(tree, ["broker", "mqtt", "listen"]) as Tree).length > 0) return tree;
-  const broker = at(tree, ["broker"]) as Tree;
-  const mqtt = at(broker, ["mqtt"]) as Tree;
-  const listen = { tcp: { address: DEFAULT_MQTT_ADDRESS } };
-  return { ...tree, broker: { ...broker, mqtt: { ...mqtt, listen } } };
 }
 
 function blockTree(block: Block, schema: SchemaNode, secrets: SecretValues): Tree {

@@ -7,7 +7,10 @@ import { FormerBridges } from "../../bridge/former/former_bridges.ts";
 import type { Broker, StopStep } from "../../broker/broker.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import type { Variables } from "../../config/defaults/overrides.ts";
+import { CannotListen } from "../../listeners/cannot_listen.ts";
 import type { Admission } from "../../listeners/admission.ts";
+import { DEFAULT_PORTS } from "../../config/table/listeners.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { MqttListener } from "../../mqtt/listeners/listener.ts";
 import { OwnFindings } from "../../operations/fleet/own_findings.ts";
@@ -106,9 +109,10 @@ export class Services {
     credentials: Credentials,
     context: ProcessContext,
     spawn: (name: string) => Worker,
+    variables: Variables = {},
   ): Promise<Services> {
     const mqtt = configuration.mqtt.listeners.map((listener) => new MqttListener(listener));
-    const identities = new Identities(configuration, credentials, mqtt);
+    const identities = new Identities(configuration, credentials, mqtt, variables);
     if (configuration.standby) await loadLoginSources(configuration);
     const features = await loadFeatures(configuration, identities, context, spawn);
     return new Services(configuration, context, mqtt, identities, features);
@@ -169,8 +173,21 @@ export class Services {
     for (const socket of this.sockets) if (!ofOperators.includes(socket)) socket.bind();
   }
 
-  bindForOperators(): void {
-    for (const socket of this.features.operations?.sockets ?? []) socket.bind();
+  /** Returns true if the page gave way to another program, and is not served. */
+  bindForOperators(): boolean {
+    try {
+      for (const socket of this.features.operations?.sockets ?? []) socket.bind();
+      return false;
+    } catch (error) {
+      const isTaken = error instanceof CannotListen && error.isAboutPort;
+      if (!isTaken || !this.configuration.operations?.givesWay) throw error;
+      this.features.operations = undefined;
+      this.context.log.warn("the page is not served, because its default port is taken", {
+        port: DEFAULT_PORTS.operations.plain,
+        hint: "choose another with SAGUIN_HTTP_PORT or broker.operations.listen.tcp.address",
+      });
+      return true;
+    }
   }
 
   /** Logs the warnings, and keeps them for the page. */
@@ -190,6 +207,7 @@ export class Services {
     for (const service of [this.#certificates, sources, backups, presence, alerts, bridges, amqp]) {
       yield* service?.problems() ?? [];
     }
+    yield* this.identities.problems();
     yield* this.#sparkplug.problems();
     for (const recovery of this.recoveries.values()) yield* recovery.problems();
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);

@@ -6,7 +6,6 @@ import { providersInUse } from "../../config/providers_in_use.ts";
 import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import type { Block } from "../../config/settings.ts";
-import { hasStartLink } from "../../operations/start_link.ts";
 import type { LogFields } from "../../platform/log/log.ts";
 import type { Problem } from "../../platform/problem.ts";
 import { emptyProviders, unusedData } from "./unused_data.ts";
@@ -34,7 +33,6 @@ export async function settingWarnings(
   return [
     ...await ofUnusedData(loaded, readable),
     ...ofUnusedProviders(loaded),
-    ...ofStartLink(loaded),
   ];
 }
 
@@ -82,19 +80,4 @@ function chosenKeys(provider: Block): string[] {
   return [...provider.settings].filter(([name, { key, written, text }]) =>
     written && text !== (defaults[name] ?? key.default)
   ).map(([name]) => name);
-}
-
-/** The page does not show this, because its readers need not learn where to find the link. */
-function ofStartLink({ configuration, settings }: ConfigurationPair): SettingWarning[] {
-  const blocks = settings.shortBlocks.join(", ");
-  const isChosen = settings.at("broker.start_link")?.written === true;
-  const hasPage = configuration.operations?.listeners.some(({ kind }) => kind !== "unix");
-  if (blocks === "" || isChosen || !hasPage || !hasStartLink(settings)) return [];
-  return [{
-    message: "a block gives this file the link with the token",
-    fields: { block: blocks, advice: "write broker.start_link: false to start without the link" },
-    text: `only because an address, type or location is left out in ${blocks}, each start opens ` +
-      "the page and prints a link with a token that allows everything there, also to readers of " +
-      "the journal; write broker.start_link: false, or true if you want the link",
-  }];
 }

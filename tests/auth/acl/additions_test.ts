@@ -60,7 +60,7 @@ Deno.test("allow_anonymous beside an ACL file needs anonymous: in it", async () 
   const { code, stderr } = await runToEnd(["--check-config", `${place.directory}/b.yaml`]);
   Deno.removeSync(place.directory, { recursive: true });
   assert.equal(code, 1);
-  assert.match(stderr, /7:22 broker\.mqtt\.allow_anonymous "true" cannot stand beside acl_file/);
+  assert.match(stderr, /8:22 broker\.mqtt\.allow_anonymous "true" cannot stand beside acl_file/);
 });
 
 Deno.test("characters that do not show are escapes in the log, in findings and in JSON", () => {

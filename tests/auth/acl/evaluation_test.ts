@@ -297,7 +297,7 @@ Deno.test("02b 7.3 what is put in is looked at no second time", () => {
   assert.ok(!of("%c", "x").mayPublish("a/x/x", BROADCAST, false));
   assert.ok(of("{x,y}", "$&").mayPublish("a/{x,y}/$&", BROADCAST, false));
   assert.ok(!of("{x,y}", "z").mayPublish("a/x/z", BROADCAST, false));
-  assert.ok(of("", "c").mayPublish("a//c", BROADCAST, false), "an empty name is an empty level");
+  assert.ok(!of("", "c").mayPublish("a//c", BROADCAST, false), "* matches no empty name");
 });
 
 Deno.test("02b 7.3 a value with + # or / withholds its rule and leaves the others", () => {

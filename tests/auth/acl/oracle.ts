@@ -53,6 +53,7 @@ export class Oracle {
   ) {}
 
   user(name: string): WrittenUser | undefined {
+    if (name === "") return undefined;
     let best: string | undefined;
     const literals = (pattern: string) => pattern.replaceAll("*", "").length;
     for (const pattern of Object.keys(this.written.users)) {

@@ -70,7 +70,7 @@ Deno.test("01 7 the container image starts as uid 10001 and writes to its volume
     Deno.writeTextFileSync(debian.path(path), text);
   };
 
-  // Without a login, the image admits anonymous clients, as the first releases did.
+  // Without a login, the image admits clients only if it listens on the loopback.
   assert.equal(await debian.exitCode(service({}, check)), 1);
   await debian.serve(service({ SAGUIN_BIND: "127.0.0.1" }), port, publish);
   assert.equal(Deno.statSync(debian.path(`${volume}/saguin.db`)).uid, 10001);
