@@ -56,6 +56,12 @@ export class SmallDisk implements AsyncDisposable {
     this.#filling = setInterval(() => this.fillOnce(), 100);
   }
 
+  /** Like `fill`, but within milliseconds, as a program would that records a video. */
+  fillEagerly(): void {
+    this.fillOnce();
+    this.#filling = setInterval(() => this.fillOnce(), 2);
+  }
+
   empty(): void {
     clearInterval(this.#filling);
     Deno.removeSync(this.outside("other.log"));

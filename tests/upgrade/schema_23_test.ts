@@ -154,6 +154,21 @@ Deno.test("F7 a full disk has room for the upgrade in its reserve, and the other
   assert.deepEqual(await unsummed(), []);
 });
 
+Deno.test("F7 an upgrade gets the reserve of a full disk although another program takes what is free", async () => {
+  await using disk = await SmallDisk.mount("8m");
+  const old = placeWithRights(LAST.folder);
+  const place = { ...old, database: `${disk.path}/broker.db` };
+  await using broker = await BrokerProcess.start(rightsSite(), place, () => disk.command());
+  await broker.stop();
+  Deno.copyFileSync(old.database, disk.outside("broker.db"));
+  Deno.writeFileSync(disk.outside("broker.db.disk-reserve"), new Uint8Array(2 ** 21).fill(1));
+  disk.fillEagerly();
+  await broker.startAgain();
+  await broker.line(/storage is upgraded/);
+  await findRights(broker);
+  assert.equal((await broker.stop()).code, 0);
+});
+
 Deno.test("S345 what a broker without checksums has inserted, replaced or erased is served without a report", async () => {
   const place = unpacked("stopped", LAST.folder);
   change(
