@@ -17,6 +17,7 @@ import {
   place,
   readAllAgain,
   readWhatIsDue,
+  type RouteError,
   state,
   takeToken,
 } from "./state.ts";
@@ -60,10 +61,14 @@ const VIEWS = new Map<string, () => Content>(Object.entries({
 /** After this time without a response, the page shows the broker as unreachable. */
 const GONE_AFTER_MS = 8_000;
 
+function wordFor({ status }: RouteError): string {
+  return status === 403 ? "closed" : "no answer";
+}
+
 function header(view: string, status: Status | undefined): Content {
   const { me, gone, paused } = state;
   const [word, tone] = gone
-    ? ["no answer", "bad"]
+    ? [wordFor(gone), "bad"]
     : paused
     ? ["paused"]
     : me
@@ -108,19 +113,20 @@ function draw(): void {
   const status = statusFeed().body;
   const view = VIEWS.has(place().view) ? place().view : "overview";
   const count = attentionCount();
-  const mark = gone ? "(no answer) " : count ? `(${count}) ` : "";
+  const mark = gone ? `(${wordFor(gone)}) ` : count ? `(${count}) ` : "";
   document.title = `${mark}${status ? `${status.id} – ` : ""}saguin`;
   const asking = me && state.dialog;
   patch(document.getElementById("page")!, [
     header(view, status),
-    gone &&
-    h(
-      "p",
-      { id: "gone", role: "alert" },
-      h("strong", null, `${gone.message}. `),
-      me && `The data below is from ${clockTime(heardAt!)}. `,
-      "The page keeps trying.",
-    ),
+    // The broker's refusal says how to get in.
+    gone?.status === 403 ? h("pre", { id: "closed-page", role: "alert" }, gone.message) : gone &&
+      h(
+        "p",
+        { id: "gone", role: "alert" },
+        h("strong", null, `${gone.message}. `),
+        me && `The data below is from ${clockTime(heardAt!)}. `,
+        "The page keeps trying.",
+      ),
     h("main", { key: view, class: gone && "stale" }, me && VIEWS.get(view)!()),
     h("dialog", { "aria-labelledby": "dialog-title", oncancel: closeDialog }, asking?.()),
     h("div", { id: "notice", role: "status" }, state.notice),

@@ -15,8 +15,11 @@ interface Need {
 export const PAYLOADS: Need = { scope: "/v1/operations/topics", actions: true };
 export const MESSAGES: Need = { scope: "/v1/operations/messages", actions: true };
 export const USERS: Need = { scope: "/v1/users", actions: true };
-export const DELETING: Need = { scope: "everything", actions: true };
+export const DELETING: Need = { scope: "all", actions: true };
 export const SAVING: Need = { ...DELETING, editsFile: true };
+
+/** These scopes allow what an operator without scopes may do. */
+const WITHOUT_SCOPES = ["/metrics", "/v1", "/api"];
 
 export function code(text: string): Content {
   return h("code", null, text);
@@ -107,22 +110,15 @@ function whatOpens(need: Need): string {
   const keys = missingKeys(need);
   const setting = keys.actions && "broker.operations.actions: true";
   const file = keys.edits_file && "broker.operations.edits_file";
-  const scope = `the scope ${need.scope}`;
-  const operator = `an operator with ${scope}${
-    need.scope === DELETING.scope ? " or without scopes" : ""
-  }`;
+  const scope = `the scope ${need.scope}${need.scope === DELETING.scope ? " or everything" : ""}`;
   if (name === null) {
-    const login = [operator, setting].filter(Boolean).join(" and ");
+    const login = [`an operator with ${scope}`, setting].filter(Boolean).join(" and ");
     const rights = link
       ? `To use this, open the link with the token that the broker printed at its start. Or it needs ${login}.`
       : `This needs ${login}.`;
     return file ? `${rights} In any case it needs ${file}.` : rights;
   }
-  const lacking = [
-    lacksScope(need) && (need.scope === DELETING.scope ? operator : scope),
-    setting,
-    file,
-  ].filter(Boolean);
+  const lacking = [lacksScope(need) && scope, setting, file].filter(Boolean);
   return `This needs ${lacking.join(" and ")}.`;
 }
 
@@ -143,10 +139,8 @@ function howToOpen(need: Need): Content {
       newOperator(keys),
     ];
   }
-  // The command replaces the list, and any list would take rights from an operator who has none.
-  const wanted = scopes === null || need.scope === DELETING.scope
-    ? "everything"
-    : [...scopes, need.scope];
+  // The command replaces the list, so it must repeat what the operator has.
+  const wanted = [...scopes ?? WITHOUT_SCOPES, need.scope];
   const file = files?.operators ?? "FILE";
   const command = ["saguin", "--passwd", "scope", file, name, String(wanted)];
   return [

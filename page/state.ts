@@ -64,7 +64,7 @@ export const state = {
   /** The response of the `me` route. Views are drawn only after it has arrived. */
   me: undefined as unknown as Me,
   /** The error of the `me` route, while that route fails. */
-  gone: undefined as Error | undefined,
+  gone: undefined as RouteError | undefined,
   /** The time that the pointer is on in the plots. */
   pointedAt: undefined as number | undefined,
   /** A function that describes the open dialog, or undefined if none is open. */

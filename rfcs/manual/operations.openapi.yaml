@@ -2,7 +2,10 @@ openapi: "3.1.0"
 info:
   title: "saguin: operations"
   version: "1"
-  description: The routes of broker.operations. Callers log in as operators.
+  description: >-
+    The routes of broker.operations. Callers log in as operators. One without scopes may read and may change nothing. Saving, deleting
+    data and the changes below /api need the scope all or everything. A listener without passwords answers 403 to a caller without the
+    token, except for /health and /metrics, unless an anonymous MQTT client on the machine may read #.
   license: {name: MIT, identifier: MIT}
 servers: [{url: "http://127.0.0.1:9883"}]
 security: [{password: []}, {link: []}, {certificate: []}, {}]
@@ -12,7 +15,8 @@ tags:
     description: >-
       They need broker.operations.actions, and answer once their changes are stored, or with 202 after 20 seconds. 400 is a wrong
       body, 403 a missing scope, 404 an unknown target, 409 a target in use, and 503 full or failed storage. If an action fails
-      partway, its changes remain and `done` counts them.
+      partway, its changes remain and `done` counts them. The scope /v1/actions does not cover publish, delete-retained, drop-channel
+      and delete-now.
   - {name: users, description: "They exist with broker.auth.users, and need the scope /v1/users."}
   - {name: amqp, description: A part of RabbitMQ's management API. It exists with broker.amqp.}
 paths:
@@ -2949,7 +2953,7 @@ paths:
 components:
   securitySchemes:
     password: {type: http, scheme: basic}
-    link: {type: http, scheme: bearer, description: The token of the link that the broker prints at its start.}
+    link: {type: http, scheme: bearer, description: "The token of the link that the broker prints at its start, as broker.start_link decides."}
     certificate: {type: mutualTLS}
   parameters:
     path_name: {name: name, in: path, required: true, schema: {type: string}}

@@ -24,7 +24,7 @@ export interface Credential {
    * decoding is cheap compared with hashing.
    */
   readonly hash: string;
-  /** The HTTP routes that an operator may use. Undefined allows all routes. */
+  /** The HTTP routes that an operator may use. Undefined allows only reading. */
   readonly scopes: readonly string[] | undefined;
   readonly line: number;
 }

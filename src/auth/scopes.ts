@@ -7,6 +7,9 @@ import { quoted } from "../platform/text/visible.ts";
 /** The scope that allows every route and every change. */
 export const EVERYTHING = "everything";
 
+/** The scope that allows every route and every change, except those in `EXPLICIT_SCOPES`. */
+export const ALL = "all";
+
 export const ACTIONS = "/v1/actions";
 
 export const ACTION_NAMES = [
@@ -50,6 +53,15 @@ export const EXPLICIT_SCOPES: readonly string[] = [
   USERS,
 ];
 
+/**
+ * These delete stored history, so they need their own path, `all` or `everything`. An operator with
+ * `/v1/actions` may not delete a topic's data either.
+ */
+export const DELETING_ACTIONS: readonly string[] = [
+  `${ACTIONS}/drop-channel`,
+  `${ACTIONS}/delete-now`,
+];
+
 export type ActionName = typeof ACTION_NAMES[number];
 
 /**
@@ -90,7 +102,7 @@ export function readScopes(text: string): readonly string[] | { readonly fault: 
   for (const scope of scopes) {
     if (scope === "") {
       return {
-        fault: "has an empty scope; write routes with commas between, or no field for every route",
+        fault: "has an empty scope; write routes with commas between, or no field for reading only",
       };
     }
     if (!isServed(scope)) {
@@ -98,7 +110,9 @@ export function readScopes(text: string): readonly string[] | { readonly fault: 
         // A value that is not a path may be a misplaced password, so it is not shown.
         fault:
           `has ${scope.startsWith("/") ? `the scope ${quoted(scope)}, which` : "a scope that"} ` +
-          `names no route; the routes are ${SCOPED_ROUTES.join(", ")}, or write ${EVERYTHING}`,
+          `names no route; the routes are ${
+            SCOPED_ROUTES.join(", ")
+          }, or write ${ALL} or ${EVERYTHING}`,
       };
     }
   }
@@ -106,7 +120,7 @@ export function readScopes(text: string): readonly string[] | { readonly fault: 
 }
 
 function isServed(scope: string): boolean {
-  if (scope === EVERYTHING) return true;
+  if (scope === EVERYTHING || scope === ALL) return true;
   if (SCOPED_ROUTES.some((route) => scopeCovers(scope, route))) return true;
   if (ACTION_NAMES.some((name) => scope === `${ACTIONS}/${name}`)) return true;
   return NAMING.some((route) =>
@@ -124,15 +138,21 @@ export function scopeCovers(scope: string, path: string): boolean {
  *
  * Routes under `/v1/actions` change the broker, so they need a scope that itself begins with
  * `/v1/actions`. The scope `/v1` allows only reading.
- * @param scopes the path prefixes that the operator may use. Undefined allows every route except
- *   those in `EXPLICIT_SCOPES`.
+ * @param scopes the path prefixes that the operator may use. Undefined allows reading every route
+ *   except those in `EXPLICIT_SCOPES`.
  */
 export function scopesAllow(scopes: readonly string[] | undefined, path: string): boolean {
   if (scopes?.includes(EVERYTHING)) return true;
   const explicit = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));
   if (explicit !== undefined) return scopes?.includes(explicit) ?? false;
   const acts = scopeCovers(ACTIONS, path);
-  return scopes?.some((scope) =>
-    scopeCovers(scope, path) && (!acts || scopeCovers(ACTIONS, scope))
-  ) ?? true;
+  if (scopes === undefined) return !acts;
+  if (scopes.includes(ALL)) return true;
+  if (DELETING_ACTIONS.includes(path)) return scopes.includes(path);
+  return scopes.some((scope) => scopeCovers(scope, path) && (!acts || scopeCovers(ACTIONS, scope)));
+}
+
+/** Returns true if the scopes allow saving, deleting data and the changes below `/api`. */
+export function scopesAllowChanges(scopes: readonly string[] | undefined): boolean {
+  return scopes?.some((scope) => scope === ALL || scope === EVERYTHING) ?? false;
 }

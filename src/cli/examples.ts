@@ -46,11 +46,12 @@ Examples:
   "passwd": `  list FILE                   print the users
   add FILE USER [PASSWORD]    add a user or change a password; asks if PASSWORD is left out
   delete FILE USER            remove a user
-  scope FILE USER ROUTES      limit an operator to HTTP routes, which are separated by commas
+  scope FILE USER ROUTES      give an operator just these HTTP routes, separated by commas
   scope FILE USER everything  allow an operator everything, also deleting data
-  scope FILE USER all         remove the scopes; that leaves out a topic's messages and plots,
-                              publishing, deleting retained messages and managing users
+  scope FILE USER all         the same, except a topic's messages and plots, publishing,
+                              deleting retained messages and managing users
 
+An operator without scopes may read, and may change nothing.
 A running broker reads the changed file when it gets SIGHUP.
 
 Examples:

@@ -90,7 +90,6 @@ async function edit(text: string, command: PasswdCommand, on: CommandStreams) {
       return removeUser(text, command.user);
     case "scope": {
       const { routes } = command;
-      if (routes === "all") return setScope(text, command.user, undefined);
       const scopes = readScopes(routes);
       if ("fault" in scopes) return { fault: `the new list ${scopes.fault}` };
       return setScope(text, command.user, routes);

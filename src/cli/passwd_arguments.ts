@@ -11,7 +11,7 @@ type Change =
   /** If `password` is undefined, the command prompts for it. */
   | { readonly verb: "add"; readonly user: string; readonly password: string | undefined }
   | { readonly verb: "delete"; readonly user: string }
-  /** `routes` is a comma-separated list of scopes, or `all`. */
+  /** `routes` is a comma-separated list of scopes. */
   | { readonly verb: "scope"; readonly user: string; readonly routes: string };
 
 const OPERANDS = {

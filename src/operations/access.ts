@@ -5,16 +5,18 @@ import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../passwords/lines.ts";
 import {
   ACTIONS,
-  EVERYTHING,
+  ALL,
   EXPLICIT_SCOPES,
   MESSAGES,
   scopeCovers,
   scopesAllow,
+  scopesAllowChanges,
   USERS,
 } from "../auth/scopes.ts";
 import { ENVIRONMENT_LOGIN } from "../config/table/key.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import { utf8Text } from "../platform/text/decoding.ts";
+import { howToAddOperator } from "./open_page.ts";
 import { carriesToken, LINK_USER } from "./start_link.ts";
 
 /** The facts about a client that come from its connection, not from its request. */
@@ -41,9 +43,8 @@ export interface Caller {
 export type AccessDecision =
   /**
    * `operator` holds the user's name if the user may also make changes with this request. A user
-   * without scopes may, as may one with the scope `everything`. Another may only through the paths
-   * under `/v1/actions` that its scopes grant. The paths in `EXPLICIT_SCOPES` need a grant for
-   * every user.
+   * with the scope `all` or `everything` may. Another may only through the paths under
+   * `/v1/actions` that its scopes grant.
    */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -55,12 +56,22 @@ export type AccessDecision =
     readonly user: string | undefined;
   };
 
+/** Who may use one operations listener. */
+export interface ListenerLogins {
+  /** The current password file, or undefined if the listener has none. */
+  readonly operators: PasswordFile | undefined;
+  /** Returns true if the listener, where it has no password file, answers everybody. */
+  readonly staysOpen: () => boolean;
+  /** The token of the link that the broker printed at its start, if there is one. */
+  readonly token?: string;
+}
+
 const SERVED: AccessDecision = { served: true };
 
 /** The user of the login link that the broker prints at startup. It has all permissions. */
 const LINK_CALLER: Caller = {
   name: LINK_USER,
-  scopes: ["/metrics", "/v1", "/api", ACTIONS, ...EXPLICIT_SCOPES],
+  scopes: [ALL, ...EXPLICIT_SCOPES],
 };
 
 /**
@@ -72,7 +83,10 @@ const LINK_CALLER_BESIDE_OPERATORS: Caller = {
   scopes: LINK_CALLER.scopes!.filter((scope) => scope !== USERS),
 };
 
-/** A client that a certificate or a proxy authenticated needs no password entry for this path. */
+/**
+ * A client that a certificate or a proxy authenticated needs no password entry for this path. A
+ * listener without passwords always serves it.
+ */
 const OPEN_TO_NAMED = "/metrics";
 
 /**
@@ -88,14 +102,9 @@ const OPEN_TO_OPERATORS = [
   "/v1/operations/devices",
 ];
 
-function hasNoLimits({ scopes }: Caller): boolean {
-  return scopes === undefined || scopes.includes(EVERYTHING);
-}
-
 /** Returns true for those who may save rules and delete data, if the listener allows changes. */
 export function maySave(caller: Caller | undefined): boolean {
-  return caller !== undefined &&
-    (hasNoLimits(caller) || caller === LINK_CALLER || caller === LINK_CALLER_BESIDE_OPERATORS);
+  return scopesAllowChanges(caller?.scopes);
 }
 
 /** Problems name topics and client ids to those who may read the refusals, which name them too. */
@@ -108,18 +117,13 @@ export function seesBridgeTopics(caller: Caller | undefined): boolean {
   return seesClients(caller) || scopesAllow(caller?.scopes, "/v1/operations/bridges");
 }
 
-/**
- * This check is skipped for `/health`.
- * @param operators the listener's current password file, or undefined if it has none
- * @param token the token of the link that the broker printed at its start, if there is one
- */
+/** This check is skipped for `/health`. */
 export async function decide(
   head: RequestHead,
   path: string,
   peer: HttpPeer,
-  operators: PasswordFile | undefined,
+  { operators, staysOpen, token }: ListenerLogins,
   checker: PasswordChecker,
-  token?: string,
 ): Promise<AccessDecision> {
   if (token !== undefined && carriesToken(single(head, "authorization"), token)) {
     const caller = operators === undefined ? LINK_CALLER : LINK_CALLER_BESIDE_OPERATORS;
@@ -129,7 +133,8 @@ export async function decide(
     return await byPassword(head, path, operators, checker);
   }
   // A browser does not send the link's token with its request for the page, which has no data.
-  if (token !== undefined && operators !== undefined && path === "/") return SERVED;
+  const leadsToLink = token !== undefined && path === "/";
+  if (leadsToLink && operators !== undefined) return SERVED;
   const principals = head.fields.get("x-saguin-principal") ?? [];
   if (peer.kind === "unix" && principals.length > 1) {
     return refused(400, "X-Saguin-Principal stands there more than once", undefined);
@@ -147,7 +152,10 @@ export async function decide(
       : refused(403, "the certificate names nobody, who may read /metrics only", undefined);
   }
   if (operators !== undefined) return refused(401, "this listener asks for a password", undefined);
-  return peer.kind === "tcp" ? byHost(head) : SERVED;
+  const decision = peer.kind === "tcp" ? byHost(head) : SERVED;
+  if (!decision.served || path === OPEN_TO_NAMED || leadsToLink || staysOpen()) return decision;
+  const why = "the page has no operators, and anonymous MQTT clients may not read #";
+  return refused(403, howToAddOperator(token !== undefined), undefined, why);
 }
 
 async function byPassword(
@@ -181,17 +189,18 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
       ? SERVED
       : refused(403, "the name has no entry in the password file of this listener", name);
   }
-  const { scopes } = entry;
   const ofEnvironment = operators!.file === ENVIRONMENT_LOGIN;
+  const scopes = ofEnvironment ? [ALL] : entry.scopes;
   if (
     OPEN_TO_OPERATORS.includes(path) || scopesAllow(scopes, path) ||
     ofEnvironment && scopeCovers(MESSAGES, path)
   ) {
     const caller = { name, scopes, ...ofEnvironment && { ofEnvironment } };
-    const acts = hasNoLimits(caller) || scopeCovers(ACTIONS, path);
+    const acts = maySave(caller) || scopeCovers(ACTIONS, path);
     return { served: true, operator: acts ? name : undefined, caller };
   }
-  const needed = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path));
+  const needed = EXPLICIT_SCOPES.find((scope) => scopeCovers(scope, path)) ??
+    (scopeCovers(ACTIONS, path) ? path : undefined);
   return needed === undefined
     ? refused(403, "the scopes of this name do not reach this route", name)
     : refused(403, `this route needs the scope ${needed}, written in the password file`, name);

@@ -2,7 +2,7 @@
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import type { Log } from "../platform/log/log.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "../listeners/http/message.ts";
-import { EVERYTHING, scopesAllow } from "../auth/scopes.ts";
+import { ALL, EVERYTHING, scopesAllow } from "../auth/scopes.ts";
 import type { Clock } from "../platform/time/clock.ts";
 import type { Caller } from "./access.ts";
 import { LINK_USER } from "./start_link.ts";
@@ -15,7 +15,7 @@ const LOOK_LOGGED_MS = 600_000;
 
 export const PAYLOAD_SCOPE = "/v1/operations/topics";
 
-const WITHOUT_SCOPES = "only a name of the password file without scopes may act";
+const LACKS_SCOPE = `this change needs an operator with the scope ${ALL} or ${EVERYTHING}`;
 
 export class Actions {
   /** The recent views of payloads, each as the JSON of its user, path, and queue or channel. */
@@ -85,8 +85,7 @@ export class Actions {
         user: operator,
         reason,
       });
-      const advice = reason === WITHOUT_SCOPES ? `, or one with the scope ${EVERYTHING}` : "";
-      return jsonResponse(403, { error: "not_authorised", reason: reason + advice });
+      return jsonResponse(403, { error: "not_authorised", reason });
     }
     const logged = {};
     const response = await work(logged);
@@ -104,7 +103,7 @@ export class Actions {
     if (!this.isOnFor(operator)) {
       return "this listener is read-only; set broker.operations.actions: true";
     }
-    if (operator === undefined) return WITHOUT_SCOPES;
+    if (operator === undefined) return LACKS_SCOPE;
     return fromAnotherSite(head) ? "a page of another site may not act" : undefined;
   }
 }

@@ -83,7 +83,7 @@ export function apiRoute(
     }
     const reason =
       `${secret ?? "messages"} are shown to an operator of broker.operations.password_file ` +
-      `who has no scopes, or ${PAYLOAD_SCOPE} among them`;
+      `who may read ${PAYLOAD_SCOPE}`;
     return jsonResponse(403, { error: "not_authorised", reason });
   };
   return { methods: ["GET", "HEAD", "POST", "PUT", "DELETE"], deep: true, answer };

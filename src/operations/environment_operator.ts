@@ -36,7 +36,7 @@ export class EnvironmentOperator {
     if (ofOneTopic && !reads(request.query.get("topic") ?? "")) {
       throw new HttpError(403, "SAGUIN_USER may not read this topic over MQTT");
     }
-    // `actions: true` shows the whole tree to every operator without scopes.
+    // `actions: true` shows the whole tree to every operator with the scope `all`.
     const wholeTree = actions && request.path === PAYLOAD_SCOPE;
     return wholeTree ? caller : { ...caller, reads };
   }

@@ -38,6 +38,8 @@ interface Entrance {
   readonly name: string;
   /** Returns undefined if the listener has no password file. */
   operators(): PasswordFile | undefined;
+  /** Returns true if the listener, where it has no password file, answers everybody. */
+  readonly staysOpen: () => boolean;
 }
 
 /** Finds the route of a request, authenticates and authorizes the caller, and calls the handler. */
@@ -68,7 +70,9 @@ export class Router {
     if (route.open) return await route.answer({ request, names });
     await pendingReload.over;
     const { head, path } = request;
-    const decision = await decide(head, path, peer, listener.operators(), this.checker, this.token);
+    const { staysOpen } = listener;
+    const logins = { operators: listener.operators(), staysOpen, token: this.token };
+    const decision = await decide(head, path, peer, logins, this.checker);
     if (!decision.served) return this.#refuse(request, listener, decision);
     try {
       let { caller } = decision;

@@ -32,8 +32,7 @@ export function removeUser(text: string, user: string): Edited {
   return { text: text.split("\n").filter((_, at) => !gone.has(at)).join("\n") };
 }
 
-/** If `scope` is undefined, the user's scopes are removed, which allows every route. */
-export function setScope(text: string, user: string, scope: string | undefined): Edited {
+export function setScope(text: string, user: string, scope: string): Edited {
   const found = linesOf(text, user);
   if (found.length === 0) return { fault: noSuchUser(user) };
   if (found.length > 1) return { fault: onSeveralLines(user, found) };

@@ -22,6 +22,7 @@ const OPERATORS = {
   viewer: "/v1/operations/overview",
   actor: "/v1/operations,/v1/actions",
   plain: "",
+  owner: "all",
 };
 
 export class MuteSite extends InProcessServer {

@@ -159,7 +159,8 @@ Deno.test("K33 the broker's own alert needs the rights of saving, and names clie
   const own = { rule: "broker", topic, for: "1w" };
   assert.equal((await site.mute(own, "doorman")).status, 404);
   assert.equal((await site.mute(own, "actor")).status, 403);
-  assert.equal((await site.mute(own, "plain")).status, 200);
+  assert.equal((await site.mute(own, "plain")).status, 403);
+  assert.equal((await site.mute(own, "owner")).status, 200);
   await lose("secret2");
   assert.deepEqual(await site.news(HOUR), []);
   const seen = async (operator: string, path: string) =>

@@ -55,7 +55,7 @@ export class AlertSite extends ProcessRig {
     const place = { ...temporaryPlace(), ...options.database && { database: options.database } };
     const { directory } = place;
     const hash = cheapHash("secret");
-    const operators = `operator:${hash}\npanel:${hash}:/v1/operations/ingest/zigbee\n`;
+    const operators = `operator:${hash}:all\npanel:${hash}:/v1/operations/ingest/zigbee\n`;
     Deno.writeTextFileSync(`${directory}/operators`, operators, { mode: 0o600 });
     Deno.writeTextFileSync(`${directory}/clock`, "+0\n");
     const { url, providerKeys } = options;

@@ -115,10 +115,12 @@ export class BridgeSite extends ProcessRig {
 
 function text(plan: Plan, port: number): (place: Place) => string {
   return (place) => {
-    const scopes = plan.scopes === undefined ? "" : `:${plan.scopes}`;
+    const scopes = `:${plan.scopes ?? "all"}`;
     const operators = `${place.directory}/operators`;
     Deno.writeTextFileSync(operators, `operator:${cheapHash(SECRET)}${scopes}\n`, { mode: 0o600 });
-    const actions = plan.actions ? `, actions: true, password_file: ${operators}` : "";
+    const isGuarded = plan.actions || plan.users !== undefined || plan.acl !== undefined;
+    const login = isGuarded ? `, password_file: ${operators}` : "";
+    const actions = `${login}${plan.actions ? ", actions: true" : ""}`;
     const operations = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}${actions}}`;
     const broker = `${operations}\n${plan.broker ?? ""}`;
     write(place, plan);

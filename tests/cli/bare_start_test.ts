@@ -56,8 +56,8 @@ Deno.test("without a file, the broker keeps sessions over a kill and a reload, w
       .then(async (response) => `${response.status} ${await response.text()}`);
   assert.match(await get("anna:wrong"), /^401/);
   assert.match(await get("anna:hunter2"), /^200 (?![^]*hunter2)/);
-  // The page opens without a password, so that the link with the token works.
-  assert.match(await get(undefined, "/"), /^200/);
+  assert.doesNotMatch(second.output, /token=/);
+  assert.match(await get(undefined, "/"), /^401/);
   assert.match(await get("anna:wrong", "/"), /^401/);
   assert.match(await get(undefined), /^401/);
 

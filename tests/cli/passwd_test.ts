@@ -167,7 +167,7 @@ Deno.test("delete takes the user out, and says so when there is none", () =>
     );
   }));
 
-Deno.test("scope sets the whole list of routes, and all clears it", () =>
+Deno.test("scope sets the whole list of routes, and writes all too", () =>
   inDirectory(async (file) => {
     const hash = cheapHash("b");
     Deno.writeTextFileSync(file, `bob:${hash}\n`);
@@ -181,7 +181,7 @@ Deno.test("scope sets the whole list of routes, and all clears it", () =>
     );
     assert.equal(Deno.readTextFileSync(file), `bob:${hash}:/metrics,/v1/operations\n`);
     assert.equal((await run(command("scope", file, "bob", "all"))).code, 0);
-    assert.equal(Deno.readTextFileSync(file), `bob:${hash}\n`);
+    assert.equal(Deno.readTextFileSync(file), `bob:${hash}:all\n`);
   }));
 
 Deno.test("a file that is not there is made by add alone", () =>

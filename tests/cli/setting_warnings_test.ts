@@ -1,8 +1,5 @@
 /** What the check, the start and the page say of settings that do not do what they seem to. */
 import assert from "node:assert/strict";
-import { fileURLToPath } from "node:url";
-import { hasStartLink } from "../../src/operations/start_link.ts";
-import { accepted, load } from "../config/support.ts";
 import { ShortStart } from "../operations/short_start.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
@@ -113,59 +110,6 @@ Deno.test("the start and the page warn too, until the new provider has data", as
   assert.match(await problems(start), /provider disk stores nothing/);
   await retain();
   assert.doesNotMatch(await warnings(broker.configurationPath), /starts empty/);
-});
-
-const COMPLETE = (more: string, provider = "") => `broker:
-  id: a
-  mqtt: {listen: {tcp: {address: "127.0.0.1:1883"}}}
-  storage:
-    default: a
-    default_retention_period: 7d
-    default_retention_bytes: none
-    providers: {a: {type: sqlite, file_path: a.db}, ${provider}}
-  ${more}`;
-
-Deno.test("a link that only a block brings is warned of, unless the file chooses", async () => {
-  using folder = folderWith();
-  for (const block of ["http: {}", "http: true", "amqp: {}", "operations: {}"]) {
-    assert.match(
-      await folder.check(COMPLETE(block)),
-      /left out in broker\.\w+, .* link with a token/,
-    );
-  }
-  assert.match(await folder.check(COMPLETE("", "b: {}")), /broker.storage.providers.b, .* link/);
-  for (const chosen of ["start_link: true", "start_link: false", "operations: {actions: false}"]) {
-    assert.equal(await folder.check(COMPLETE(`http: {}\n  ${chosen}`)), "");
-  }
-  assert.equal(await folder.check(COMPLETE("")), "");
-  assert.equal(await folder.check("broker: {id: a, http: {}}"), "");
-});
-
-Deno.test("start_link decides on the link and on the page that comes with it", () => {
-  const granted = (more: string) => {
-    const loading = load(COMPLETE(more));
-    return [accepted(loading).operations !== undefined, hasStartLink(loading.settings)];
-  };
-  assert.deepEqual(granted("http: {}"), [true, true]);
-  assert.deepEqual(granted("http: {}\n  start_link: false"), [false, false]);
-  assert.deepEqual(granted("operations: {}\n  start_link: false"), [true, false]);
-  assert.deepEqual(granted("start_link: true"), [true, true]);
-});
-
-Deno.test("no shipped file gets the link because of a block", () => {
-  const root = fileURLToPath(new URL("../../", import.meta.url));
-  const variables = { SAGUIN_BROKER__HTTP__LISTEN__TCP__ADDRESS: "127.0.0.1:9999" };
-  const fixtures = [...Deno.readDirSync(`${root}fixtures`)].map(({ name }) => `fixtures/${name}`);
-  for (const file of ["packaging/saguin.yaml", ...fixtures]) {
-    if (!/(?<!\.acl|annotated)\.yaml$/.test(file)) continue;
-    const text = Deno.readTextFileSync(root + file);
-    if (/^ {2}http:/m.test(text)) continue;
-    const [before, after] = [text, text.replace(/^broker:\n/m, "$&  http: {}\n")]
-      .map((each) => load(each, {}, { overrides: { variables } })).map((loading) =>
-        accepted(loading) && hasStartLink(loading.settings)
-      );
-    assert.equal(after, before, file);
-  }
 });
 
 Deno.test("roles: [] without an ACL file is warned of everywhere, until the roles are chosen", async () => {

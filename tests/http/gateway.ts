@@ -36,7 +36,8 @@ export class Gateway implements AsyncDisposable {
     const guarded = await Guarded.start(files, {
       ...options,
       broker: `http: {${http} listen: {tcp: {${listener} address: "127.0.0.1:${port}"}}}\n` +
-        `operations: {listen: {tcp: {address: "127.0.0.1:${operations}"}}}\n${broker}`,
+        `operations: {password_file: admins, listen: {tcp: {address: "127.0.0.1:${operations}"}}}\n` +
+        broker,
     });
     await guarded.broker.line(/the broker is running/);
     return new Gateway(guarded, port, operations);
@@ -60,7 +61,7 @@ export class Gateway implements AsyncDisposable {
   }
 
   operations(target: string): Promise<GatewayAnswer> {
-    return askAt(this.operationsPort, "GET", target, {});
+    return askAt(this.operationsPort, "GET", target, { user: "operator" });
   }
 
   /** Returns true if the memory account counts any bytes for this part of the broker. */

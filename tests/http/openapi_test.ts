@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Amqp } from "../../src/amqp/amqp.ts";
 import { managementRoutes } from "../../src/amqp/management/routes.ts";
-import { ACTIONS, EXPLICIT_SCOPES } from "../../src/auth/scopes.ts";
+import { ACTIONS, DELETING_ACTIONS, EXPLICIT_SCOPES } from "../../src/auth/scopes.ts";
 import { LOGIN_PARAMETERS } from "../../src/http/paths.ts";
 import { APPLICATION_ROUTES } from "../../src/http/routes.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
@@ -22,9 +22,12 @@ Deno.test("the OpenAPI files", async (test) => {
   await using broker = await BrokerProcess.start((place) => {
     write(place, files);
     const operators = `${place.directory}/operators`;
-    const scopes = ["/metrics", "/v1", "/api", ACTIONS, ...EXPLICIT_SCOPES];
+    const scopes = ["/metrics", "/v1", "/api", ACTIONS, ...EXPLICIT_SCOPES, ...DELETING_ACTIONS];
     const hash = cheapHash(SECRET);
-    Deno.writeTextFileSync(operators, `scoped:${hash}:${scopes}\nplain:${hash}\n`);
+    Deno.writeTextFileSync(
+      operators,
+      `scoped:${hash}:${scopes}\nplain:${hash}\nowner:${hash}:all\n`,
+    );
     const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
     return configuration(place, files, {
       provider: "sqlite",
@@ -141,6 +144,11 @@ Deno.test("the OpenAPI files", async (test) => {
       reader: "group:g/log/none",
       to: "0",
     };
+    const statusFor = async (user: string, method: string, target: string, body?: unknown) => {
+      const answer = await send(operations, user, method, target, body);
+      await answer.body?.cancel();
+      return answer.status;
+    };
     const order = ["PUT", "POST", "GET", "DELETE"];
     const rank = (name: string) =>
       name.endsWith("/users/add")
@@ -160,7 +168,10 @@ Deno.test("the OpenAPI files", async (test) => {
         (requestBody.content["application/json"].schema.required ?? []);
       const body = keys && Object.fromEntries(keys.map((key) => [key, valueOf(key)]));
       const target = `${template.replace(/\{(\w+)\}/g, (_, key) => valueOf(key))}?${query}`;
-      const user = /^\/api\/|\/devices\/history$/.test(template) ? "plain" : "scoped";
+      const user = /^\/api\/|\/devices\/history$/.test(template) ? "owner" : "scoped";
+      // An operator without scopes reads what one with `all` reads, and changes nothing.
+      const plain = await statusFor("plain", method, target, body);
+      assert.equal(plain, method === "GET" ? await statusFor("owner", method, target) : 403, name);
       await forOperators.check(name, await send(operations, user, method, target, body));
     }
     const unread = forOperators.operations.filter((name) =>

@@ -35,7 +35,7 @@ export class IngestPlant extends ProcessRig {
     const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
     Deno.writeTextFileSync(
       `${place.directory}/operators`,
-      `operator:${hash}\npanel:${hash}:/v1/operations/ingest/readings\n` +
+      `operator:${hash}:all\npanel:${hash}:/v1/operations/ingest/readings\n` +
         `viewer:${hash}:/v1/operations/messages\n`,
       { mode: 0o600 },
     );

@@ -82,7 +82,10 @@ async function makeRun(
     child.kill("SIGTERM");
     const { stdout, stderr } = await within("make to end after SIGTERM", output, STOP_MS);
     assert.ok(new TextDecoder().decode(stdout).includes(`The page is at http://${PAGE}/\n`));
-    assert.ok(new TextDecoder().decode(stderr).includes(`http://${PAGE}/#token=`));
+    assert.ok(
+      new TextDecoder().decode(stderr).includes(`http://${PAGE}/ `),
+      "a pipe gets no token",
+    );
     await until("the port to be closed", () => closed(port), STOP_MS);
     return elapsed;
   } catch (error) {

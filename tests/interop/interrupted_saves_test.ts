@@ -11,7 +11,7 @@ async function siteWith(editsFile, command?) {
   const broker = await BrokerProcess.start(
     (place) => {
       Deno.mkdirSync(`${place.directory}/page`, { recursive: true });
-      Deno.writeTextFileSync(`${place.directory}/operators`, `ada:${cheapHash("secret")}\n`);
+      Deno.writeTextFileSync(`${place.directory}/operators`, `ada:${cheapHash("secret")}:all\n`);
       return configurationText(place, {
         broker: `operations: {actions: true, password_file: operators, edits_file: ${editsFile}, ` +
           `listen: {tcp: {address: 127.0.0.1:${port}}}}`,

@@ -88,7 +88,12 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
     return `${response.status} ${await response.text()}`;
   };
 
-  await using bare = await ShellBroker.start(byHand("Start")[1], shell, /--init/);
+  await using bare = await ShellBroker.start(
+    byHand("Start")[1],
+    // The reader has a terminal, and the test has none.
+    { ...shell, env: { ...shell.env, SAGUIN_BROKER__START_LINK: "true" } },
+    /--init/,
+  );
   await publishAs(steps("Open the page from your laptop")[0]);
   assert.match(await hall(`Bearer ${/#token=(\S+)/.exec(bare.output)![1]}`), /^200 .*21\.5/);
   assert.equal(await bare.end(), 0);

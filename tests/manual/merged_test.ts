@@ -56,7 +56,7 @@ function rightsOf({ configuration, settings }: ConfigurationPair): string[] {
       ];
   });
   rights.push(
-    hasStartLink(settings) && "the link with the token",
+    hasStartLink({ configuration, settings }, true) && "the link with the token",
     configuration.operations?.actions && "actions",
     configuration.mqtt.aclFile === undefined && "every topic",
   );
@@ -178,7 +178,7 @@ async function assertRuns(site: StartingSite, whole: Mapping): Promise<void> {
     await broker.stop();
   }
   const log = broker.lines.join("\n");
-  assert.equal(log.includes("#token="), hasStartLink(settings));
+  assert.equal(log.includes("#token="), hasStartLink({ configuration, settings }, false));
   assert.doesNotMatch(log, /level=ERROR|starts empty|stores nothing/);
   const { filePath, fileMode = 0o600 } = configuration.storage.providers.get(
     configuration.retained.storage,

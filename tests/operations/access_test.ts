@@ -35,7 +35,8 @@ async function status(
   headers: Readonly<Record<string, string | readonly string[]>> = {},
 ): Promise<number> {
   const request = head({ Host: "127.0.0.1:9883", ...headers });
-  const decision = await decide(request, path, peer, file, new PasswordChecker());
+  const logins = { operators: file, staysOpen: () => true };
+  const decision = await decide(request, path, peer, logins, new PasswordChecker());
   return decision.served ? 200 : decision.status;
 }
 

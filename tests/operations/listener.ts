@@ -70,7 +70,7 @@ export function openListener(
   listener.socket.bind();
   const router = new Router(routes, new PasswordChecker(), log);
   listener.serve((request, peer) =>
-    router.answer(request, peer, { name: "tcp", operators: () => users })
+    router.answer(request, peer, { name: "tcp", operators: () => users, staysOpen: () => true })
   );
   const port = Number(/\d+$/.exec(listener.socket.address)?.[0] ?? 0);
   return {

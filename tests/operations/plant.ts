@@ -21,7 +21,8 @@ welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}
 export const PASSWORD = "engine";
 
 const SCOPES = {
-  ada: "",
+  ada: ":all",
+  newcomer: "",
   keeper: ":everything",
   reader: ":/v1",
   viewer: ":/v1/operations/overview,/v1/operations/queues/welds",

@@ -1,4 +1,4 @@
-/** A broker process with a short configuration, which prints a link with a token. */
+/** A broker process that prints a link with a token. */
 import assert from "node:assert/strict";
 import { BrokerProcess } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
@@ -18,6 +18,7 @@ export class ShortStart implements AsyncDisposable {
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "${new URL(start.url).host}"}}}
   storage: {providers: {disk: {type: sqlite, file_path: ${database}}}}
+  start_link: true
   ${broker}
 ${more}\n`);
     await start.#readLink();

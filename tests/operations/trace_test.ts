@@ -13,7 +13,7 @@ import { WireClient } from "../support/wire.ts";
 Deno.test("a trace follows one client or topic, and debug logs every packet", async () => {
   const [http, amqpPort] = [freePort(), freePort()];
   const file = (logLevel: "warn" | "debug") => (place: Place) => {
-    Deno.writeTextFileSync(`${place.directory}/operators`, `ada:${cheapHash("engine")}\n`);
+    Deno.writeTextFileSync(`${place.directory}/operators`, `ada:${cheapHash("engine")}:all\n`);
     return configurationText(place, {
       logLevel,
       broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}\n` +

@@ -110,11 +110,14 @@ export class Guarded implements AsyncDisposable {
   }
 }
 
+/** Also writes the file `admins`, for a test that gives the page passwords. */
 export function write({ directory }: Place, { users, acl }: Files): void {
   if (users !== undefined) {
     const lines = users.map((user) => `${user}:${cheapHash(SECRET)}\n`);
     Deno.writeTextFileSync(`${directory}/passwords`, lines.join(""));
   }
+  const operators = ["ada", "operator"].map((name) => `${name}:${cheapHash(SECRET)}:all\n`);
+  Deno.writeTextFileSync(`${directory}/admins`, operators.join(""));
   if (acl !== undefined) Deno.writeTextFileSync(`${directory}/acl.yaml`, acl);
 }
 

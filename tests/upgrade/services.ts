@@ -22,7 +22,9 @@ export class Services {
     if (this.amqpPort === undefined) return presence;
     const operators = `${directory}/operators.passwd`;
     const hash = cheapHash("secret");
-    Deno.writeTextFileSync(operators, `api:${hash}\nv1:${hash}:/v1/users\n`, { mode: 0o600 });
+    Deno.writeTextFileSync(operators, `api:${hash}:everything\nv1:${hash}:/v1/users\n`, {
+      mode: 0o600,
+    });
     const listen = { tcp: { address: `127.0.0.1:${this.#operationsPort}` } };
     const operations = JSON.stringify({ listen, actions: true, password_file: operators });
     return `${presence}\nauth: {users: {}}\noperations: ${operations}`;

@@ -11,6 +11,7 @@ import { Pace } from "../../platform/async/pace.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Timer } from "../../platform/time/timers.ts";
+import { maySave } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import type { Dashboard } from "../dashboard.ts";
 import type { OperationsCall } from "../router.ts";
@@ -107,7 +108,10 @@ export class DevicesRoute {
     const { deps, topics } = this.dashboard;
     const settings = this.edits?.written;
     if (!settings || !editsFileOf(settings)) throw new HttpError(404, `saving needs ${EDITS_KEY}`);
-    if (call.operator === undefined || !topics || !this.gate.isOnFor(call.operator)) {
+    const { caller } = call;
+    // The offer changes nothing, and an operator without scopes may read all that it is made of.
+    const mayRead = caller !== undefined && (caller.scopes === undefined || maySave(caller));
+    if (!mayRead || !topics || !this.gate.isOnFor(caller.name)) {
       throw new HttpError(403, "only a login that may save gets this offer");
     }
     const { work, list, isChosen } = await this.#choice(call);

@@ -1,7 +1,7 @@
 /** Lists and mutes the alerts that an operator may see. It loads none of the alerts' code. */
 import type { Alerts, FiringAlert } from "../../alerts/alerts.ts";
 import type { DeviceName } from "../../alerts/readings.ts";
-import { EVERYTHING, scopesAllow } from "../../auth/scopes.ts";
+import { ALL, EVERYTHING, scopesAllow } from "../../auth/scopes.ts";
 import { readDuration, writeDuration } from "../../config/values/units.ts";
 import { HttpError, type HttpResponse } from "../../listeners/http/message.ts";
 import type { Clock } from "../../platform/time/clock.ts";
@@ -86,7 +86,7 @@ export async function muteAlerts(
   if (isSeen && watch.columns.table === undefined && !maySave(caller)) {
     throw new HttpError(
       403,
-      `only a name without scopes, or with the scope ${EVERYTHING}, may mute the broker's own alerts`,
+      `only an operator with the scope ${ALL} or ${EVERYTHING} may mute the broker's own alerts`,
     );
   }
   const outcome = isSeen ? watch.announcer.mute(which, duration.ms) : undefined;

@@ -8,14 +8,14 @@ import { resolve } from "node:path/posix";
 import {
   ACTION_NAMES,
   ACTIONS,
-  EVERYTHING,
+  ALL,
   MESSAGES,
   SCOPED_ROUTES,
   scopesAllow,
   USERS,
 } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { type Caller, seesBridgeTopics, seesClients } from "../access.ts";
+import { type Caller, maySave, seesBridgeTopics, seesClients } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import { needsAttention } from "../attention.ts";
 import type { Dashboard } from "../dashboard.ts";
@@ -49,7 +49,7 @@ type PageHandlers = Record<string, HttpRoute["answer"]>;
 const ALERTS_SHOWN = 50;
 
 /** The scopes that open a view or a button of the page. */
-const SCOPES = [...SCOPED_ROUTES, ...ACTION_NAMES.map((name) => `${ACTIONS}/${name}`), EVERYTHING];
+const SCOPES = [...SCOPED_ROUTES, ...ACTION_NAMES.map((name) => `${ACTIONS}/${name}`)];
 
 /**
  * The keys are the paths after `/v1/operations/`.
@@ -128,7 +128,10 @@ export function pageAnswers(
         queue_payloads: gate.showsPayloads(caller),
         deletes: operator !== undefined && gate.isOnFor(operator),
         scopes: caller?.scopes ?? null,
-        lacks: SCOPES.filter((scope) => !scopesAllow(caller?.scopes, scope)),
+        lacks: [
+          ...SCOPES.filter((scope) => !scopesAllow(caller?.scopes, scope)),
+          ...maySave(caller) ? [] : [ALL],
+        ],
         of_environment: caller?.ofEnvironment === true,
         files: scopesAllow(caller?.scopes, "/v1/operations/config")
           ? {

@@ -1,7 +1,10 @@
 /** Starts, reloads and stops the operations listeners. */
 import { PasswordChecker } from "../../auth/password_checker.ts";
 import type { UserSource } from "../../auth/users/source.ts";
-import type { OperationsConfiguration } from "../../config/configuration.ts";
+import type {
+  OperationsConfiguration,
+  OperationsListenerConfiguration,
+} from "../../config/configuration.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { OperationsListener, type OperationsListenerOptions } from "../../operations/listener.ts";
 import { STANDBY_ROUTES } from "../../operations/standby.ts";
@@ -12,6 +15,7 @@ import type { PreparedReload } from "../../config/prepared_reload.ts";
 import { ENVIRONMENT_LOGIN } from "../../config/table/key.ts";
 import { EnvironmentOperator } from "../../operations/environment_operator.ts";
 import { hidesPayloads, tokenFor } from "../../operations/start_link.ts";
+import { staysOpen } from "../../operations/open_page.ts";
 import { Dashboard } from "../../operations/dashboard.ts";
 import { renewCertificates } from "./certificates.ts";
 
@@ -24,6 +28,8 @@ export class OperationsService {
    * logins.
    */
   readonly #checker = new PasswordChecker();
+  /** A standby's routes show no data. */
+  #staysOpen = (_page: OperationsListenerConfiguration) => true;
   #dashboard: Dashboard | undefined;
   #users: RouteDependencies["users"];
   /** The token in the banner's link to the page. `serve` creates it, if the settings allow that. */
@@ -60,7 +66,7 @@ export class OperationsService {
     const hidden = hidesPayloads(given.settings());
     const deps = {
       ...given,
-      token: this.token = tokenFor(given.settings()),
+      token: this.token = tokenFor({ ...given, settings: given.settings() }),
       environmentReads: !hidden &&
         this.configuration.listeners.some(({ passwordFile }) => passwordFile === ENVIRONMENT_LOGIN),
     };
@@ -77,6 +83,8 @@ export class OperationsService {
       credentials,
       hidden,
     );
+    const { broker: { access }, configuration: { mqtt: { listeners } } } = deps;
+    this.#staysOpen = (page) => staysOpen(page, { listeners, credentials: credentials(), access });
     this.#answerWith(routes, deps.token, environment);
   }
 
@@ -96,6 +104,7 @@ export class OperationsService {
         this.#router!.answer(request, peer, {
           name,
           operators: () => this.identities.credentials.operators.get(name),
+          staysOpen: () => this.#staysOpen(listener.configuration),
         })
       );
       this.on.log.info("listening for operations", { listener: name, address });

@@ -12,11 +12,13 @@ export async function managedBroker(
   const listen = (port: number, more = "") =>
     `listen: {tcp: {address: "127.0.0.1:${port}"${more}}}`;
   const process = await BrokerProcess.start((place) => {
-    const file = `${place.directory}/operators`;
     const watcher = guarded === "operations" ? `watcher:${cheapHash("w")}:/api\n` : "";
-    Deno.writeTextFileSync(file, `guest:${cheapHash("guest")}\n${watcher}`, { mode: 0o600 });
-    const guard = (listener: string) =>
-      [listener, "both"].includes(guarded) ? `, password_file: ${file}` : "";
+    const guest = `guest:${cheapHash("guest")}`;
+    const files = { operations: `${place.directory}/operators`, amqp: `${place.directory}/users` };
+    Deno.writeTextFileSync(files.operations, `${guest}:all\n${watcher}`, { mode: 0o600 });
+    Deno.writeTextFileSync(files.amqp, `${guest}\n`, { mode: 0o600 });
+    const guard = (listener: keyof typeof files) =>
+      [listener, "both"].includes(guarded) ? `, password_file: ${files[listener]}` : "";
     const operations = `operations: {${listen(http)}${guard("operations")}, actions: ${actions}}`;
     const amqp = `amqp: {${listen(port, guard("amqp"))}}`;
     return configurationText(place, { broker: `${amqp}\n${operations}` });

@@ -45,7 +45,7 @@ export class RightsSite extends ProcessRig {
     site.broker = await BrokerProcess.start((place) => {
       write(place, files);
       const operators = `${place.directory}/operators`;
-      Deno.writeTextFileSync(operators, `operator:${cheapHash(SECRET)}\n`, { mode: 0o600 });
+      Deno.writeTextFileSync(operators, `operator:${cheapHash(SECRET)}:all\n`, { mode: 0o600 });
       const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
       return configuration(place, files, {
         provider: "sqlite",

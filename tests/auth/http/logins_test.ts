@@ -38,7 +38,7 @@ class BackEndSite implements AsyncDisposable {
       provider: "sqlite" as const,
       limits: "max_connections: 24",
       broker: `auth: {http: {${keys}}}\namqp: {${listen(this.amqp)}}\n` +
-        `operations: {${listen(this.operations)}}`,
+        `operations: {${listen(this.operations)}, password_file: admins}`,
     };
   }
 
@@ -55,7 +55,7 @@ class BackEndSite implements AsyncDisposable {
   }
 
   async get(path: string): Promise<string> {
-    return (await askAt(this.operations, "GET", path, {})).body;
+    return (await askAt(this.operations, "GET", path, { user: "operator" })).body;
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -155,7 +155,7 @@ Deno.test("topic rules of a token, without an ACL file", async (t) => {
 });
 
 Deno.test("G1.7 a queue stays closed while it holds messages of a wider login's binding", async () => {
-  await using site = await TokenSite.start(`secret: ${SECRET}`, { users: ["operator"] });
+  await using site = await TokenSite.start(`secret: ${SECRET}`);
   const [wideToken, narrowToken] = [reading("a/#", "b/#"), reading("b/#")];
   const publish = async (topic: string) => {
     using free = await site.mqtt(token({ sub: "free" }));

@@ -17,8 +17,6 @@ export const KEPT = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 export class TokenSite extends ProcessRig {
   readonly #ports = { amqp: freePort(), http: freePort(), operations: this.operationsPort };
   guarded!: Guarded;
-  /** Whether the API takes changes, from the user `operator`. */
-  #acts = false;
 
   private constructor(private readonly files: Files, private readonly storage: BrokerOptions) {
     super();
@@ -31,7 +29,6 @@ export class TokenSite extends ProcessRig {
     storage: BrokerOptions = {},
   ): Promise<TokenSite> {
     const site = new TokenSite(files, storage);
-    site.#acts = files.users?.includes("operator") ?? false;
     site.guarded = await Guarded.start(files, site.#options(jwt));
     site.broker = site.guarded.broker;
     await site.broker.line(/the broker is running/);
@@ -50,7 +47,7 @@ export class TokenSite extends ProcessRig {
   #options(jwt: string | undefined): BrokerOptions {
     const served = ([name]: [string, number]) =>
       name !== "amqp" || this.storage.provider !== "memory";
-    const actions = this.#acts ? ", actions: true, password_file: passwords" : "";
+    const actions = ", actions: true, password_file: admins";
     const services = Object.entries(this.#ports).filter(served).map(([name, port]) =>
       `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}${
         name === "operations" ? actions : ""
@@ -117,7 +114,7 @@ export class TokenSite extends ProcessRig {
   }
 
   async operations(target: string, method = "GET", status = 200): Promise<string> {
-    const asked = this.#acts ? { headers: basic("operator", SECRET) } : {};
+    const asked = { headers: basic("operator", SECRET) };
     const answer = await askAt(this.#ports.operations, method, target, asked);
     assert.equal(answer.status, status, answer.body);
     return answer.body;

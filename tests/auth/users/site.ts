@@ -30,7 +30,7 @@ implicit_amqp_rights: refuse
 
 const OPERATORS = {
   admin: ":/v1,/metrics,/v1/users",
-  everything: "",
+  everything: ":all",
   runner: ":/v1,/v1/actions,/api",
 };
 

@@ -41,7 +41,7 @@ Deno.test("presence with its defaults", async (t) => {
   const [operations, amqpPort] = [freePort(), freePort()];
   await using broker = await BrokerProcess.start((place) => {
     const operators = `${place.directory}/operators`;
-    Deno.writeTextFileSync(operators, `ada:${cheapHash("secret")}\n`, { mode: 0o600 });
+    Deno.writeTextFileSync(operators, `ada:${cheapHash("secret")}:all\n`, { mode: 0o600 });
     return configurationText(place, {
       limits: "max_client_id_length: 2000",
       broker: `presence: true

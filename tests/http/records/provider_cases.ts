@@ -30,7 +30,7 @@ export async function checkRecords(test: Deno.TestContext, options: BrokerOption
       broker: `http: {listen: {tcp: {address: "127.0.0.1:${gateway.port}"}}}
 operations:
   actions: true
-  password_file: ${place.directory}/passwords
+  password_file: ${place.directory}/admins
   listen: {tcp: {address: "127.0.0.1:${gateway.operationsPort}"}}`,
     });
   });

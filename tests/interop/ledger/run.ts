@@ -3,10 +3,17 @@ import assert from "node:assert/strict";
 import { stringify } from "yaml";
 import { setClock } from "../../bridge/wrong_clock.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
+import { basic } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import type { Random } from "../../support/random.ts";
 import { patient, sleep } from "../../support/wait.ts";
-import type { Client, Consumer, Publisher } from "./clients/client.ts";
+import {
+  type Client,
+  type Consumer,
+  PASSWORD,
+  type Publisher,
+  TRUSTED_USER,
+} from "./clients/client.ts";
 import { type Area, Ledger, type Message, type Qos, type Stream } from "./ledger.ts";
 import { type Plan, randomFor } from "./plan.ts";
 import type { Store } from "./store.ts";
@@ -90,6 +97,12 @@ export class Run implements AsyncDisposable {
     this.set("broker.limits.max_message_size", "64KiB");
     this.set("broker.limits.session_queue_bytes", "64MiB");
     this.set("broker.qos2.expires_after", "1d");
+  }
+
+  /** The page asks for this login if MQTT does. */
+  askOperations(path: string): Promise<Response> {
+    const headers = basic(TRUSTED_USER, PASSWORD);
+    return fetch(`http://127.0.0.1:${this.operationsPort}${path}`, { headers });
   }
 
   // ------------------------------------------------------------------------------ the configuration

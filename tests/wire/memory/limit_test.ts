@@ -25,7 +25,7 @@ async function startSite() {
   const [amqpPort, http] = [freePort(), freePort()];
   const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
   const passwords = `${place.directory}/operators`;
-  Deno.writeTextFileSync(passwords, `admin:${cheapHash("pw")}\n`, { mode: 0o600 });
+  Deno.writeTextFileSync(passwords, `admin:${cheapHash("pw")}:all\n`, { mode: 0o600 });
   const configuration = (mebibytes: number) => () =>
     configurationText(place, {
       limits: `memory: ${mebibytes}MiB\nmax_connect_rate: none`,

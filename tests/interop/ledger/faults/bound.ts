@@ -23,13 +23,12 @@ export async function underBound(
   // Counters end with the process, so nobody may cause a drop between the scrape and the stop.
   const present = run.clients.filter(({ wanted }) => wanted);
   await Promise.all(present.map((client) => client.leave()));
-  const operations = `http://127.0.0.1:${run.operationsPort}`;
   await run.until("the broker to see that its clients have left", async () => {
-    const overview = await (await fetch(`${operations}/v1/operations/overview`)).json();
+    const overview = await (await run.askOperations("/v1/operations/overview")).json();
     return overview.sessions.connected === 0;
   });
   // This is the first scrape of the process, so it is no older one that was kept.
-  const metrics = Metrics.parse(await (await fetch(`${operations}/metrics`)).text());
+  const metrics = Metrics.parse(await (await run.askOperations("/metrics")).text());
   const names = ledger.destinations.flatMap(({ terms }) => terms.dropMetric ?? []);
   for (const metric of new Set(names)) {
     const counted = causes.reduce((sum, cause) => sum + metrics.sum(metric, { cause }), 0);

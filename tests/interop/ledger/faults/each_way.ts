@@ -49,7 +49,7 @@ async function stallLateReaders(run: Run): Promise<void> {
 
 /** This has to be the first scrape of the process, since a later one repeats it for a minute. */
 async function waysNotTaken(run: Run): Promise<string[]> {
-  const answer = await fetch(`http://127.0.0.1:${run.operationsPort}/metrics`);
+  const answer = await run.askOperations("/metrics");
   const metrics = Metrics.parse(await answer.text());
   const count = (way: string) => metrics.sum("saguin_store_after_messages_total", { way });
   run.ledger.step(WAYS.map((way) => `${count(way)} ${way}`).join(", "));

@@ -39,9 +39,7 @@ async function checks(run: Run): Promise<void> {
 async function query(run: Run): Promise<void> {
   if (!run.has("ingest")) return;
   run.ledger.step("a query");
-  const answer = await fetch(
-    `http://127.0.0.1:${run.operationsPort}/v1/operations/ingest/readings/last`,
-  );
+  const answer = await run.askOperations("/v1/operations/ingest/readings/last");
   assert.equal(answer.status, 200, await answer.text());
 }
 

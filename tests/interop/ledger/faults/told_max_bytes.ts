@@ -39,9 +39,7 @@ export const toldMaxBytes: Fault = {
 
 /** The alert is not repeated for each loss, so its current number is on the page. */
 async function countedByAlert(run: Run): Promise<number> {
-  const answer = await fetch(
-    `http://127.0.0.1:${run.operationsPort}/v1/operations/overview/status`,
-  );
+  const answer = await run.askOperations("/v1/operations/overview/status");
   const { text } = (await answer.json()).problems.find(({ kind }) => kind === "subscriber_loss");
   run.ledger.step(text);
   return Number(/([\d,]+) messages? to full storage/.exec(text)![1].replaceAll(",", ""));

@@ -76,6 +76,7 @@ export const acl: Feature = {
     Deno.writeTextFileSync(`${directory}/passwords`, lines.join(""), { mode: 0o600 });
     run.set("broker.mqtt.password_file", `${directory}/passwords`);
     run.set("broker.mqtt.acl_file", `${directory}/acl.yaml`);
+    run.set("broker.operations.password_file", `${directory}/passwords`);
     run.labels.push("secret", "shift");
     const shift = { owedFrom: 0, deniedFrom: Infinity };
     shifts.set(run, shift);
