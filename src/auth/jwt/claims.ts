@@ -86,15 +86,23 @@ function addressFault(
   const lacks = (values: readonly unknown[], wanted = ANY_VALUE) =>
     wanted !== ANY_VALUE && !values.includes(wanted);
   if (lacks([iss], issuer)) return `the token is of another issuer: ${stated("iss", iss)}`;
-  if (lacks(Array.isArray(aud) ? aud : [aud], audience)) {
-    return `the token is for another audience: ${stated("aud", aud)}`;
+  const audiences = valuesOf(aud);
+  if (audience === undefined && audiences.length > 0) {
+    return `the token names an audience, and none is configured: ${stated("aud", aud)}; ` +
+      "if that is this broker, write it as broker.auth.jwt.audience";
   }
+  if (lacks(audiences, audience)) return `the token is for another audience: ${stated("aud", aud)}`;
   return undefined;
+}
+
+/** Some issuers write null, "" or [] for a claim that they do not set. */
+function valuesOf(claim: unknown): unknown[] {
+  return [claim].flat().filter((each) => (each ?? "") !== "");
 }
 
 /** Says what a claim holds, so that an operator can compare it with the configuration. */
 function stated(name: string, claim: unknown): string {
-  const texts = [claim].flat().filter((each) => typeof each === "string");
+  const texts = valuesOf(claim).map((each) => typeof each === "object" ? "no text" : each);
   if (texts.length === 0) return `it has no ${name}`;
   return `its ${name} is ${texts.join(", ").slice(0, LONGEST_STATED).toWellFormed()}`;
 }

@@ -110,9 +110,8 @@ export const JWT_KEYS = [
   {
     path: "broker.auth.jwt.audience",
     kind: text,
-    doc:
-      'A value that a token\'s `aud` claim must contain, or `"*"` to accept any. Required with ' +
-      "`jwks_url`.",
+    doc: 'A value that a token\'s `aud` claim must contain, or `"*"` to accept any. Without it, ' +
+      "only tokens without `aud` are accepted. Required with `jwks_url`.",
   },
   {
     path: "broker.auth.jwt.user_claim",

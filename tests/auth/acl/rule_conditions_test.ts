@@ -110,7 +110,7 @@ Deno.test("conditions in the rules of a back end and of a token", async (t) => {
     {},
     {
       broker: `http: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n` +
-        `auth: {jwt: {secret: ${SECRET}}, http: {dialect: emqx, url: "${backEnd.origin}", ` +
+        `auth: {jwt: {secret: ${SECRET}, audience: gateway}, http: {dialect: emqx, url: "${backEnd.origin}", ` +
         'body: {username: "${username}"}}}',
     },
   );

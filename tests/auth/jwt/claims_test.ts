@@ -37,6 +37,23 @@ Deno.test("leeway widens exp and nbf, and a token needs exp unless the key says 
   assert.equal(Object(judged("leeway: 30s", { exp: at(10) })).expiresAt, NOW + 40_000);
 });
 
+Deno.test("a token with an audience needs that audience in the configuration", () => {
+  const cause = (keys: string, aud: unknown) =>
+    Object(judged(keys, { exp: NOW / 1_000 + 60, aud })).cause;
+  for (const none of [undefined, null, "", []]) {
+    assert.equal(cause("", none), undefined);
+    assert.match(cause("audience: plant", none), /another audience: it has no aud/);
+  }
+  assert.match(cause("", "canteen"), /its aud is canteen; .* broker.auth.jwt.audience/);
+  assert.match(cause("", ["a", "b"]), /its aud is a, b;/);
+  for (const odd of ["*", 0, false, {}, [[]], ["", "a"]]) {
+    assert.match(cause("", odd), /its aud is/);
+  }
+  for (const keys of ["audience: plant", 'audience: "*"']) {
+    for (const aud of ["plant", ["shop", "plant"]]) assert.equal(cause(keys, aud), undefined);
+  }
+});
+
 Deno.test("an expiry in milliseconds is refused, and a far one in seconds is not", () => {
   const verdict = (expire_at: number) => {
     const body = utf8(JSON.stringify({ result: "allow", expire_at }));

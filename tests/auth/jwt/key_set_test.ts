@@ -136,7 +136,7 @@ Deno.test("keys in any base64 verify tokens, and a skipped key is named", async 
   );
   const file = `${site.broker.directory}/keys.json`;
   Deno.writeTextFileSync(file, set);
-  site.configure(`jwks_file: ${file}`);
+  site.configure(`jwks_file: ${file}, ${ADDRESSED}`);
   await site.killAndStart();
   await site.broker.line(/skipped a key for tokens.*keys.json.* \(kid old\)/);
   const { code, stderr } = await runToEnd(["--check-config", site.broker.configurationPath]);
@@ -170,7 +170,9 @@ Deno.test("a full provider still stores a key set without a removed key", async 
 });
 
 Deno.test("a key set is requested only from a verified server", async () => {
-  await using site = await TokenSite.start("secret: 0123456789abcdef0123456789abcdef");
+  await using site = await TokenSite.start(
+    `secret: 0123456789abcdef0123456789abcdef, ${ADDRESSED}`,
+  );
   const caFile = `${site.broker.directory}/ca.pem`;
   await checkHttpsCases(async ({ origin, trusted }) => {
     Deno.writeTextFileSync(caFile, trusted);

@@ -4,10 +4,11 @@ import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import type { AmqpClient } from "../../amqp/support/client.ts";
 import { Metrics } from "../../support/metrics.ts";
 import { until } from "../../support/wait.ts";
-import { type Claims, withSecret } from "./issuer.ts";
+import { ADDRESSED, type Claims, withSecret } from "./issuer.ts";
 import { KEPT, TokenSite, updateSecret } from "./site.ts";
 
 const SECRET = "0123456789abcdef0123456789abcdef";
+const KEYS = `secret: ${SECRET}, ${ADDRESSED}`;
 const token = (claims: Claims = {}) => withSecret(SECRET, claims);
 const reading = (...sub: string[]) => token({ acl: { sub } });
 
@@ -17,7 +18,7 @@ async function bind(client: AmqpClient, queue: string, key: string): Promise<voi
 }
 
 Deno.test("topic rules of a token, without an ACL file", async (t) => {
-  await using site = await TokenSite.start(`secret: ${SECRET}`);
+  await using site = await TokenSite.start(KEYS);
   const { guarded } = site;
   const publish = async (...topics: string[]) => {
     using free = await site.mqtt(token({ sub: "free" }));
@@ -155,7 +156,7 @@ Deno.test("topic rules of a token, without an ACL file", async (t) => {
 });
 
 Deno.test("G1.7 a queue stays closed while it holds messages of a wider login's binding", async () => {
-  await using site = await TokenSite.start(`secret: ${SECRET}`);
+  await using site = await TokenSite.start(KEYS);
   const [wideToken, narrowToken] = [reading("a/#", "b/#"), reading("b/#")];
   const publish = async (topic: string) => {
     using free = await site.mqtt(token({ sub: "free" }));
@@ -217,7 +218,7 @@ Deno.test("G1.7 a queue stays closed while it holds messages of a wider login's 
 });
 
 Deno.test("G1.7 a dead-letter or alternate exchange does not open a wider login's messages", async () => {
-  await using site = await TokenSite.start(`secret: ${SECRET}`);
+  await using site = await TokenSite.start(KEYS);
   const [wideToken, narrowToken] = [reading("a/#", "b/#"), reading("b/#")];
   const publish = async (topic: string) => {
     using free = await site.mqtt(token({ sub: "free" }));
@@ -293,7 +294,7 @@ users:
 `;
 
 Deno.test("G1.2 roles of a claim replace those of the name, and follow the ACL file", async () => {
-  await using site = await TokenSite.start(`secret: ${SECRET}, roles_claim: realm_access.roles`, {
+  await using site = await TokenSite.start(`${KEYS}, roles_claim: realm_access.roles`, {
     acl: ACL,
   });
   const { guarded } = site;
@@ -341,7 +342,7 @@ Deno.test("G1.2 roles of a claim replace those of the name, and follow the ACL f
 });
 
 Deno.test("G1.2 a token with one more role keeps its consumer under wide_filters: narrow", async () => {
-  await using site = await TokenSite.start(`secret: ${SECRET}, roles_claim: roles`, {
+  await using site = await TokenSite.start(`${KEYS}, roles_claim: roles`, {
     acl: `${ACL}wide_filters: narrow\n`,
   });
   using client = await site.amqp(token({ roles: "rabbit reader" }));

@@ -165,7 +165,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
 
   await t.step("without a list of algorithms, the type of the key fixes them", async () => {
     Deno.writeTextFileSync(file, rsa.pem);
-    site.configure(`public_key_file: ${file}`);
+    site.configure(`public_key_file: ${file}, ${ADDRESSED}`);
     await guarded.reload({});
     assert.equal(await site.connack(rsa.token({}, { alg: "RS512" })), 0);
     assert.equal(await site.connack(withSecret(rsa.pem)), 0x86);
@@ -174,7 +174,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
 
   await t.step("a secret can replace the keys, and is never shown", async () => {
     const secret = "0123456789abcdef-shared-0123456789abcdef";
-    site.configure(`secret: ${secret}, match_user: true, client_id_claim: device`);
+    site.configure(`secret: ${secret}, match_user: true, client_id_claim: device, ${ADDRESSED}`);
     await guarded.reload({});
     const token = withSecret(secret, { device: "p1" }, { alg: "HS512" });
     assert.equal(await site.connack(token, { userName: "pump", clientId: "p1" }), 0);
@@ -187,7 +187,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
   await t.step(
     "a token that expires while the broker is down keeps its session and Will",
     async () => {
-      site.configure(`public_key_file: ${file}`);
+      site.configure(`public_key_file: ${file}, ${ADDRESSED}`);
       await guarded.reload({});
       const logIn = async (seconds: number) => {
         const exp = inSeconds(seconds);
