@@ -19,7 +19,7 @@ const SETUPS: Readonly<Record<string, ((origin: string) => string) | undefined>>
   "no back end": undefined,
   "emqx": (origin) => `dialect: emqx, url: "${origin}/user"`,
   "go-auth with superuser_url": (origin) =>
-    `dialect: go-auth, url: "${origin}/user", superuser_url: "${origin}/superuser"`,
+    `dialect: go-auth, response: status, url: "${origin}/user", superuser_url: "${origin}/superuser"`,
 };
 
 /** Connects every device once. A device that is refused does not try again. */

@@ -72,6 +72,10 @@ Deno.test("the HTTP options of mosquitto-go-auth become broker.auth.http", () =>
   assert.doesNotMatch(said, /hunter2/);
 });
 
+Deno.test("the plugin's default response mode is written, because the broker's is stricter", () => {
+  assert.equal(moved(["backends http", ...HTTP]).broker.auth.http.response, "status");
+});
+
 Deno.test("back ends that are not translated, or lack an address, admit nobody", async () => {
   for (
     const options of [

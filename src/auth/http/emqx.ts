@@ -23,6 +23,8 @@ export interface LoginVerdict {
   readonly ignored?: true;
   /** The status of a no that is an HTTP error. A mistyped address gives one too. */
   readonly status?: number;
+  /** True if a go-auth back end sent a 2xx status with a body that only `response` could explain. */
+  readonly unclear?: true;
   readonly rights?: LoginRights;
   /** In Unix milliseconds. */
   readonly expiresAt?: number;

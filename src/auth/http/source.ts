@@ -285,7 +285,12 @@ export class BackEndSource implements LoginSource {
 
 type ReadVerdict = typeof emqxVerdict;
 
-function refusalOf({ status }: LoginVerdict): SourceAnswer {
+function refusalOf({ status, unclear }: LoginVerdict): SourceAnswer {
+  if (unclear) {
+    const cause = "the body of the login back end's answer is no yes; " +
+      "if its status alone decides, write response: status in broker.auth.http";
+    return { answer: "refuse", cause };
+  }
   const how = status === undefined ? "" : `, with status ${status}`;
   return { answer: "refuse", cause: `the login back end said no${how}` };
 }

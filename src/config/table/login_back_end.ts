@@ -62,7 +62,7 @@ export const LOGIN_BACK_END_KEYS = [
   {
     path: "broker.auth.http.response",
     kind: word("a response mode", "status", "text", "json"),
-    default: { says: "`status`" },
+    default: { says: "a 2xx status whose body is empty, `ok`, or JSON whose `ok` is true" },
     doc: "How a `go-auth` back end says yes: with any 2xx status (`status`), with the body `ok` " +
       "(`text`), or with JSON whose `ok` is true (`json`).",
   },

@@ -60,7 +60,7 @@ export function httpKeys(
     // The plugin posts every form, whatever the method.
     method: format === undefined ? method : undefined,
     format,
-    response: oneOf("http_response_mode", "text", "json"),
+    response: oneOf("http_response_mode", "text", "json") ?? "status",
     user_agent: agent !== undefined && /^[ -~]+$/.test(agent) ? agent : undefined,
     timeout: `${timeout}s`,
     ...cacheKeys(options, acl_url !== undefined, move),

@@ -141,8 +141,35 @@ Deno.test("a back end of go-auth", async (t) => {
     await site.broker.line(/did not answer within 50 ms/);
   });
 
+  await t.step(
+    "without response, only an empty body, ok, or JSON whose ok is true says yes",
+    async () => {
+      const urls = `superuser_url: "${backEnd.origin}/super", acl_url: "${backEnd.origin}/acl"`;
+      await site.use(`${keys}, ${urls}, cache_time: none`);
+      const yes = ["", "ok", "ok\n", '{"ok":true}', '\ufeff {"Ok":true,"Error":""}'];
+      const no = ['{"ok":false}', '{"ok":null}', "{}", "[true]", "true", "not ok", "okay"];
+      const failures = [`\n<html>${SECRET}`, '{"ok":"true"}', '{"ok":tr'];
+      for (const [i, body] of [...yes, ...no, ...failures].entries()) {
+        const [isYes, isNo] = [yes.includes(body), no.includes(body)];
+        const answer = (path: string) =>
+          backEnd.decide = ({ url: { pathname } }) =>
+            pathname === path ? new Response(body) : status(pathname === "/user" ? 200 : 403);
+        answer("/user");
+        assert.equal(await site.code("ann"), isYes ? 0 : isNo ? BAD_LOGIN : UNAVAILABLE, body);
+        for (const path of isYes || isNo ? ["/super", "/acl"] : ["/acl"]) {
+          answer(path);
+          using client = await guarded.client(`user-${path.slice(1)}-${i}`);
+          await guarded.publish(client, "log/a", "x", isYes ? 0 : isNo ? NOT_AUTHORIZED : 0x83);
+        }
+      }
+      await site.broker.line(/refused a connection.*write response: status/);
+      guarded.assertDiscreet();
+    },
+  );
+
   await t.step("a reload changes the form and the response mode", async () => {
     const modes = {
+      status: { welcome: 0, '{"ok":false}': 0 },
       text: { ok: 0, OK: BAD_LOGIN, "": BAD_LOGIN, "wrong password": BAD_LOGIN },
       json: {
         '{"ok":true}': 0,

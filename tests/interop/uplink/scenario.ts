@@ -29,7 +29,7 @@ function site(place): string {
     otherProviders: () => `ram: {type: memory, snapshot_dir: ${place.directory}/snapshots}`,
     channels: "events: {type: append}\nstates: {type: latest, storage: ram}",
     broker: `auth:
-  http: {dialect: go-auth, url: "http://logins.example/user", timeout: 2s}
+  http: {dialect: go-auth, url: "http://logins.example/user", response: status, timeout: 2s}
   jwt: {jwks_url: "http://keys.example/keys", jwks_refresh: 1s, issuer: "*", audience: "*"}`,
   }) + `bridges:
   cloud: {peer: "tcp://broker.example:1883", client_id: site, topics: [{direction: out, filter: "up/#", topic: "up/$#"}]}
