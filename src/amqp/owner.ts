@@ -9,6 +9,7 @@
  *
  * No user name holds a control character, so no client can choose such a text.
  */
+import { accountOf } from "../auth/identity.ts";
 import { type Carried, NO_RIGHTS } from "../auth/rights.ts";
 import { areRights } from "../storage/sessions/login_text.ts";
 
@@ -21,15 +22,23 @@ export function ownerText(user: string, { source, rights }: Carried): string {
   return source === undefined ? user : user + SEPARATOR + JSON.stringify({ source, rights });
 }
 
-/** Logs, replies and comparisons of owners use only the user name. */
+/** Logs and replies show only the user name. */
 export function userOf<Owner extends string | null>(owner: Owner): Owner {
   const end = owner?.indexOf(SEPARATOR) ?? -1;
   return end < 0 ? owner : owner!.slice(0, end) as Owner;
 }
 
-/** An anonymous client does not own what a nameless client of a back end has declared. */
+/** See `accountOf`. The source stands first in the text, so the rights need not be parsed. */
+export function accountOfOwner(owner: string | null): string | null {
+  if (!owner?.includes(SEPARATOR)) return owner;
+  const user = userOf(owner);
+  const [, source = "jwt"] = /^.\{"source":"(\w+)"/.exec(owner.slice(user.length)) ?? [];
+  return accountOf({ user, source: source as Carried["source"] });
+}
+
+/** Nobody owns what another source's user of the same name has declared. */
 export function isOwn(declaredBy: string | null, owner: string | null): boolean {
-  return owner === "" ? declaredBy === "" : userOf(declaredBy) === userOf(owner);
+  return declaredBy === owner || accountOfOwner(declaredBy) === accountOfOwner(owner);
 }
 
 /** Returns the length of what an owner's text holds beside the user name. */

@@ -129,6 +129,15 @@ export function isAnonymous({ user, source }: Pick<Identity, "user" | "source">)
   return user === "" && source === undefined;
 }
 
+/**
+ * Returns a text that is equal for two logins only if they are of one user. The issuer of tokens and
+ * a back end each choose their own names. Password files, run-time users and certificates share theirs.
+ */
+export function accountOf({ user, source }: Pick<Identity, "user" | "source">): string {
+  // No user name holds a control character.
+  return source === undefined || source === "users" ? user : `${user}\n${source}`;
+}
+
 export function badCredentials(cause: string): Identification {
   return { refused: "bad credentials", cause };
 }

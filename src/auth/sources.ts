@@ -21,7 +21,7 @@ const SOURCE_REMOVED: Lapse = {
   userRemains: false,
 };
 
-const NAME_TAKEN: Lapse = {
+export const NAME_TAKEN: Lapse = {
   why: "the name belongs to a user of a password file or to a run-time user",
   userRemains: true,
 };

@@ -16,7 +16,7 @@ import { WireFault } from "../wire/fault.ts";
 import type { Arguments, Method, MethodName, MethodOf } from "../wire/methods.ts";
 import { encodeText } from "../wire/text.ts";
 import { EMPTY_TABLE } from "../wire/table.ts";
-import { userOf } from "../owner.ts";
+import { isOwn, userOf } from "../owner.ts";
 
 /**
  * After a wrong password, the broker waits this long before it closes the socket of a client
@@ -168,7 +168,7 @@ export class Handshake {
     const outcome = await this.options.access.login({ user: this.givenUser, password }, gone);
     if (gone()) return undefined;
     const user = userOf(this.user);
-    if (outcome.admitted && userOf(outcome.user) === user) {
+    if (outcome.admitted && isOwn(this.user, outcome.user)) {
       this.user = outcome.user;
       return undefined;
     }

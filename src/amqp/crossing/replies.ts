@@ -6,7 +6,7 @@ import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
 import type { ResponseTopic } from "./response_topics.ts";
-import { userOf } from "../owner.ts";
+import { accountOfOwner, isOwn } from "../owner.ts";
 
 type Sent = Pick<AcceptedPublish, "message" | "user">;
 
@@ -49,7 +49,7 @@ export class Replies {
   /** When `queue` and a Response Topic have the same name, returns true if the topic wins. */
   #bypasses(queue: AmqpQueue, { topic, restoredKey }: ResponseTopic, { message, user }: Sent) {
     const { permissions, responseTopics } = this.host;
-    if (userOf(queue.declaredBy) === userOf(user) || permissions.mayShadow(queue, topic)) {
+    if (isOwn(queue.declaredBy, user) || permissions.mayShadow(queue, topic)) {
       return false;
     }
     // A restored request may have come by AMQP, and this may be the reply queue of its sender.
@@ -58,7 +58,7 @@ export class Replies {
     }
     if (responseTopics.isCorrelated(message)) return true;
     // An answer without the correlation id looks like any other message, so the ACL file decides.
-    return !this.#senders.get(queue)?.has(userOf(user)) && permissions.namesBranchOf(topic);
+    return !this.#senders.get(queue)?.has(accountOfOwner(user)) && permissions.namesBranchOf(topic);
   }
 
   /**
@@ -72,7 +72,7 @@ export class Replies {
     const queue = host.addressed(key);
     const topic = host.responseTopics.answeredBy(user, message)?.topic;
     if (queue !== undefined && topic === undefined) {
-      this.#senders.getOrInsert(queue, new Set()).add(userOf(user));
+      this.#senders.getOrInsert(queue, new Set()).add(accountOfOwner(user));
     } else if (
       queue === undefined && topic !== undefined &&
       !host.permissions.mayPublishTo(user, topic, bodyBytes(message) === 0)

@@ -5,7 +5,7 @@ import { isServerNamed } from "../permissions.ts";
 import { hasProperty, propertiesOf } from "../wire/properties.ts";
 import { wholeText } from "../wire/text.ts";
 import { isTopic, keyOf, topicOf } from "./names.ts";
-import { userOf } from "../owner.ts";
+import { accountOfOwner } from "../owner.ts";
 
 /**
  * The most Response Topics remembered for one requester. The limit for all is twice this number.
@@ -96,14 +96,14 @@ export class ResponseTopics {
     if (restored && message.exchange === CROSSING_EXCHANGE && isTopic(key) && !isServerNamed(key)) {
       this.remember(topicOf(key), UNKNOWN_REQUESTER, correlation, message.routingKey);
     }
-    this.#byKey.get(key)?.receivers.add(userOf(user));
+    this.#byKey.get(key)?.receivers.add(accountOfOwner(user));
   }
 
   /** Returns the Response Topic if `message` answers an MQTT request, and otherwise undefined. */
   answeredBy(user: string | null, message: AmqpMessage): ResponseTopic | undefined {
     const { routingKey: key } = message;
     const named = this.#byKey.size === 0 ? undefined : this.#byKey.get(key);
-    if (named === undefined || named.receivers.has(userOf(user))) return named;
+    if (named === undefined || named.receivers.has(accountOfOwner(user))) return named;
     return this.isCorrelated(message) ? named : undefined;
   }
 

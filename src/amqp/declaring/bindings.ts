@@ -13,7 +13,7 @@ import {
   storeAbout,
 } from "./common.ts";
 import { DeferredWrite } from "./turns.ts";
-import { userOf } from "../owner.ts";
+import { isOwn } from "../owner.ts";
 
 export interface BindRequest {
   readonly source: string;
@@ -80,9 +80,7 @@ export function unbind(
     const found = like.exchange.find(like);
     if (refusal !== undefined || found === undefined) return refusal;
     // A user may remove its own binding, even if it could not create that binding again.
-    const denied = userOf(found.boundBy) === userOf(asker.user)
-      ? undefined
-      : host.permissions.toBind(like);
+    const denied = isOwn(found.boundBy, asker.user) ? undefined : host.permissions.toBind(like);
     if (denied !== undefined) return denied;
     const stored = bindingWrites(host, "unbind", found);
     host.removeBindings([found], stored);

@@ -4,9 +4,10 @@ import type { SessionAccess } from "../session/access.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { AccessControl } from "../../auth/acl/access.ts";
-import { isAnonymous } from "../../auth/identity.ts";
+import { accountOf, isAnonymous } from "../../auth/identity.ts";
 import { type Lapse, USER_REMOVED } from "../../auth/login.ts";
 import type { Identity } from "../../auth/source.ts";
+import { NAME_TAKEN } from "../../auth/sources.ts";
 
 /** A CONNECT that has passed every check that needs only the packet and the credentials. */
 export interface ConnectRequest {
@@ -163,6 +164,15 @@ export function isOfRemovedUser({ lifetime: { login } }: Session, control: Acces
   return login?.source === "users" && control.lapse(login) === USER_REMOVED;
 }
 
+export function accountOfSession({ user, lifetime }: Session): string {
+  return accountOf({ user, source: lifetime.login?.source });
+}
+
+/** A session that was stored without a login has only the name in its Will, and no listener. */
+function namesNoSource({ lifetime: { login } }: Session): boolean {
+  return login === undefined || login.listener === "";
+}
+
 /**
  * Decides whether `who` may connect with the client id of the existing session `held`.
  * @return one of:
@@ -179,9 +189,12 @@ export function rightTo(
   if (held !== undefined && isOfRemovedUser(held, control)) return "replace";
   if (held === undefined) return "resume";
   if (isAnonymous({ user: held.user, source: held.lifetime.login?.source })) return "resume";
-  // An anonymous client is not the nameless user whom a back end has admitted.
-  if (held.user === who.user && !isAnonymous(who)) return "resume";
+  if (accountOfSession(held) === accountOf(who)) return "resume";
+  if (held.user === who.user && namesNoSource(held)) return "resume";
   if (control.acl?.shares(held.clientId)) return "resume";
   if (!held.durable && held.link === undefined) return "replace";
-  return sessionLapse(held, control)?.userRemains === false ? "replace" : "none";
+  const lapse = sessionLapse(held, control);
+  // The owner can no longer log in, and must not keep the id from the user who now has its name.
+  if (lapse === NAME_TAKEN && held.user === accountOf(who)) return "replace";
+  return lapse?.userRemains === false ? "replace" : "none";
 }

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { isAnonymous } from "../../auth/identity.ts";
+import { accountOf } from "../../auth/identity.ts";
 import type { Login, StoredWill } from "../../storage/contract.ts";
 import type { Session } from "../session/session.ts";
 
@@ -134,7 +134,7 @@ function runsOf(login: Login | undefined): readonly number[] {
 
 /** Names a Will's user and topic. All anonymous clients count as one user. */
 export function placeOf({ user, topic }: StoredWill, login: Login | undefined): string {
-  return JSON.stringify([isAnonymous({ user, source: login?.source }) ? null : user, topic]);
+  return JSON.stringify([accountOf({ user, source: login?.source }), topic]);
 }
 
 /** Wills with the same key may be those of one device. */
