@@ -108,7 +108,7 @@ export function clash(a: Address, b: Address): boolean {
 }
 
 /** Every host name except `localhost` counts as reachable from other machines. */
-export function isLoopback(address: Address): boolean {
+export function isLoopback(address: Pick<Address, "host">): boolean {
   const host = canonicalHost(address.host);
   return host === "localhost" || host === LOOPBACK_6 || host.startsWith("4:127.");
 }

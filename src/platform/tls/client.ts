@@ -35,7 +35,7 @@ interface TlsClientOptions {
   readonly alpn?: string;
 }
 
-class UntrustedCertificate extends Error {
+export class UntrustedCertificate extends Error {
   constructor(fault: string) {
     super(`the peer's certificate ${fault}`);
   }

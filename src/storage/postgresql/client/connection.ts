@@ -11,6 +11,13 @@ import { errorText } from "../../../platform/log/log.ts";
 import { textOf } from "../../../platform/text/file_text.ts";
 import { withoutBlankLines } from "../../../platform/text/secret_text.ts";
 import {
+  allowsMethod,
+  guardsPassword,
+  PasswordWithheld,
+  withoutRevealing,
+  withVerification,
+} from "./password_guard.ts";
+import {
   parameterText,
   type Rows,
   rowsOf,
@@ -18,7 +25,7 @@ import {
   type Statement,
   type Value,
 } from "./statement.ts";
-import { TLS_FILES, tlsConnector } from "./tls.ts";
+import { isUnverified, TLS_FILES, tlsConnector } from "./tls.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
 
 const OLDEST_SERVER = 14;
@@ -35,8 +42,9 @@ const READ_ONLY = "25006";
 /** A prepared statement stays in the memory of both sides, so further ones run unprepared. */
 const MOST_PREPARED = 2_000;
 
-/** The error codes for a wrong password, and for an authentication method that is not allowed. */
-const WRONG_CREDENTIALS = ["28P01", "AUTH_METHOD_REFUSED"];
+/** The library's code for a method of authentication that is not allowed. It has sent no answer. */
+const METHOD_REFUSED = "AUTH_METHOD_REFUSED";
+const WRONG_CREDENTIALS = ["28P01", METHOD_REFUSED];
 
 /**
  * The OID of PostgreSQL's type `unknown`. It makes PostgreSQL infer a parameter's type from the
@@ -172,8 +180,33 @@ export class PostgresqlConnection implements Runner {
     const { url: { parameters }, passwordFile } = target;
     const files = [passwordFile, ...TLS_FILES.map((name) => parameters.get(name))];
     await awaitFiles(files.filter((file): file is string => file?.startsWith("/") === true));
+    const logins = credentialsOf(target.url, passwordFile);
+    const attempt = (url: PostgresqlUrl, logins: readonly ServerLogin[]) =>
+      PostgresqlConnection.#tryLogins(server, { ...target, url }, logins, options);
+    if (!guardsPassword(server, target.url)) return await attempt(target.url, logins);
+    const guarded = logins.map((login) => ({ ...login, methods: withoutRevealing(login.methods) }))
+      .filter(({ methods }) => methods !== "");
+    try {
+      if (guarded.length > 0) return await attempt(target.url, guarded);
+    } catch (error) {
+      if ((error as { code?: string }).code !== METHOD_REFUSED) throw error;
+    }
+    try {
+      return await attempt(withVerification(target.url), logins);
+    } catch (error) {
+      throw isUnverified(error) ? new PasswordWithheld(error) : error;
+    }
+  }
+
+  static async #tryLogins(
+    server: ServerAddress,
+    target: Target,
+    logins: readonly ServerLogin[],
+    options: ConnectionOptions,
+  ): Promise<PostgresqlConnection> {
+    const { parameters } = target.url;
     let seconds = CONNECT_SECONDS;
-    for (const left = credentialsOf(target.url, passwordFile);;) {
+    for (const left = [...logins];;) {
       const connection = new PostgresqlConnection(server, target, left[0], options, seconds);
       try {
         connection.#session = await connection.#pool.reserve();
@@ -325,7 +358,7 @@ export async function findServer(
       // permission.
       lasting ||= error instanceof NoPrimary
         ? error.lasting
-        : /^(28|3D|42)/.test(sqlState(error) ?? "");
+        : error instanceof PasswordWithheld || /^(28|3D|42)/.test(sqlState(error) ?? "");
       errors.push(error);
       faults.push(
         error instanceof ConnectionLost
@@ -422,10 +455,8 @@ export function credentialsOf(url: PostgresqlUrl, file: string | undefined): Ser
   const password = file === undefined ? url.password ?? "" : passwordIn(file);
   const methods = url.parameters.get("require_auth");
   const prepared = password.replace(SPACES, " ").replace(IGNORED, "").normalize("NFKC");
-  const allowsScram = methods === undefined ||
-    methods.includes("scram-sha-256") !== methods.startsWith("!");
   const unchanged = { password, methods };
-  if (prepared === password || !allowsScram) return [unchanged];
+  if (prepared === password || !allowsMethod(methods, "scram-sha-256")) return [unchanged];
   return [{ password: prepared, methods: "scram-sha-256" }, unchanged];
 }
 

@@ -26,7 +26,7 @@ export async function withinReach(
   return { ...provider, url: { ...url, servers, parameters } };
 }
 
-async function accepts({ host, port }: ServerAddress): Promise<boolean> {
+export async function accepts({ host, port }: ServerAddress): Promise<boolean> {
   if (host.startsWith("/")) return true;
   if (EXAMPLE.test(host)) return false;
   const socket = await connectTcp(host, port, AbortSignal.timeout(REACH_MS)).catch(() => undefined);

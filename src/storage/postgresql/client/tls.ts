@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import type { PostgresqlUrl, ServerAddress } from "../../../config/values/postgresql_url.ts";
 import { connectTcp } from "../../../platform/net/connect.ts";
 import { runtimeAuthorities, systemAuthorities } from "../../../platform/tls/authorities.ts";
-import { connectTls } from "../../../platform/tls/client.ts";
+import { connectTls, UntrustedCertificate } from "../../../platform/tls/client.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
 
 /** The parameters of a URL that can name a file. */
@@ -26,6 +26,11 @@ class TlsDeclined extends Error {
   constructor() {
     super("The server does not support SSL connections");
   }
+}
+
+/** Returns true if a server has answered, but without TLS or with a certificate that is refused. */
+export function isUnverified(error: unknown): error is Error {
+  return error instanceof TlsDeclined || error instanceof UntrustedCertificate;
 }
 
 /**
