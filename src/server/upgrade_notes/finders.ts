@@ -1,9 +1,17 @@
+import { databasePasswordNotes } from "./database_password.ts";
+import { goAuthResponseNotes } from "./go_auth_response.ts";
 import type { NoteFinder } from "./note.ts";
 import { deletingActionsNotes, withoutScopesNotes } from "./operator_scopes.ts";
 import { closingPageNotes, newPageNotes, unprintedLinkNotes } from "./page_access.ts";
+import { sharedSessionNotes } from "./shared_sessions.ts";
+import { tokenAudienceNotes } from "./token_audience.ts";
 
 /** One for each kind of note, in the order in which they are printed. */
 export const NOTE_FINDERS: readonly NoteFinder[] = [
+  tokenAudienceNotes,
+  goAuthResponseNotes,
+  sharedSessionNotes,
+  databasePasswordNotes,
   unprintedLinkNotes,
   closingPageNotes,
   newPageNotes,
