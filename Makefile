@@ -76,7 +76,8 @@ STAND_IN := $(CURDIR)/.packaging/stand-in
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
-	@echo 'To see messages there, open the link with the token that the broker prints next.'
+	@echo 'To see messages there, open the link with the token. The broker prints it on a terminal'
+	@echo 'outside a container, or with SAGUIN_BROKER__START_LINK=true make run.'
 	exec bin/saguin --config run/saguin.yaml
 
 help:

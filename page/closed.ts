@@ -140,7 +140,7 @@ function howToOpen(need: Need): Content {
     ];
   }
   // The command replaces the list, so it must repeat what the operator has.
-  const wanted = [...scopes ?? WITHOUT_SCOPES, need.scope];
+  const wanted = [...scopes ?? (need.scope === DELETING.scope ? [] : WITHOUT_SCOPES), need.scope];
   const file = files?.operators ?? "FILE";
   const command = ["saguin", "--passwd", "scope", file, name, String(wanted)];
   return [

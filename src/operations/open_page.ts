@@ -57,7 +57,7 @@ To add an operator, run this in the folder of the configuration file:
   saguin --passwd add operators.passwd admin
   saguin --passwd scope operators.passwd admin everything
 
-Then set these keys in that file, and restart the broker:
+Then set these keys in the configuration, and restart the broker:
 
 broker:
   operations:

@@ -143,6 +143,7 @@ Deno.test("the OpenAPI files", async (test) => {
       group: "g/log/none",
       reader: "group:g/log/none",
       to: "0",
+      id: "1",
     };
     const statusFor = async (user: string, method: string, target: string, body?: unknown) => {
       const answer = await send(operations, user, method, target, body);
@@ -170,7 +171,8 @@ Deno.test("the OpenAPI files", async (test) => {
       const target = `${template.replace(/\{(\w+)\}/g, (_, key) => valueOf(key))}?${query}`;
       const user = /^\/api\/|\/devices\/history$/.test(template) ? "owner" : "scoped";
       // An operator without scopes reads what one with `all` reads, and changes nothing.
-      const plain = await statusFor("plain", method, target, body);
+      const changing = template.endsWith("/get") ? { ackmode: "ack_requeue_false" } : body;
+      const plain = await statusFor("plain", method, target, changing);
       assert.equal(plain, method === "GET" ? await statusFor("owner", method, target) : 403, name);
       await forOperators.check(name, await send(operations, user, method, target, body));
     }

@@ -63,7 +63,7 @@ Deno.test("a credential at a listener with no file is not looked at", async () =
   assert.equal(await status(named("ada"), undefined, "/metrics", basic("x", "y")), 200);
 });
 
-Deno.test("a scope reaches at the ends of levels, and no scope reaches everything", async () => {
+Deno.test("a scope reaches at the ends of levels, and no further", async () => {
   const scraper = basic("scraper", "s");
   assert.equal(await status(TCP, FILE, "/metrics", scraper), 200);
   assert.equal(await status(TCP, FILE, V1, scraper), 403);

@@ -71,10 +71,15 @@ Deno.test("05 4.6 a page without passwords follows the rights of anonymous clien
   const all = '{topic: "#", allow: [read]}';
   const both = `${all}, {channel: log, allow: [read]}`;
   hour.write("acl.yaml", acl(both));
-  site(hour, "password_file: users, acl_file: acl.yaml, allow_anonymous: true");
+  site(
+    hour,
+    "password_file: users, acl_file: acl.yaml, allow_anonymous: true",
+    "auth: {users: {}}",
+  );
   await hour.start("-c saguin.yaml");
   await hour.publish(ANNA, "badges/north", '{"pin": 4711}');
   assert.match(await hour.ask(NOBODY, ROWS), /^200 .*4711/);
+  assert.match(await hour.ask(NOBODY, "/v1/users"), /^403 .*needs the scope/);
   for (
     const narrower of [
       acl("{topic: badges/#, allow: [read]}"),

@@ -72,7 +72,7 @@ Deno.test("without actions the API shows everything and changes nothing", async 
   assert.equal((await api("GET overview", undefined, basic("guest", "wrong"))).status, 401);
 });
 
-Deno.test("an action takes an operator without scopes and no foreign page, and is logged", async () => {
+Deno.test("an action takes an operator with all and no foreign page, and is logged", async () => {
   await using broker = await managedBroker(true);
   const { api } = broker;
   const others: Record<string, string>[] = [

@@ -433,7 +433,7 @@ Deno.test("the start link manages users only where there are no operators", asyn
   await using start = await ShortStart.open("auth: {users: {max_users: 1}}");
   const user = { name: "first", password: PASSWORD };
   const anybody = await fetch(`${start.url}/v1/users`);
-  assert.match(await anybody.text(), /needs the scope/);
+  assert.match(await anybody.text(), /has no operators/);
   assert.equal(anybody.status, 403);
   const refused = await start.ask("users/add", { ...user, roles: ["sensor"] });
   assert.match((await refused.json()).reason, /roles need an ACL file/);

@@ -46,8 +46,7 @@ Deno.test("a killed broker's folder keeps its last commits and every comment, an
         backup_dir: /mnt/new
         backup_keep: 2
         backup_files: true
-        backup_may_fail: true
-  start_link: false`,
+        backup_may_fail: true`,
     ).replace("keeps its data in saguin-data/", `keeps its data in ${it.data}/`),
   );
 });
