@@ -19,8 +19,6 @@ interface UserRow {
   readonly roles: readonly string[] | null;
   readonly unknown_roles: readonly string[];
   readonly client_id: string | null;
-  /** Present if the user was given no roles, and may do everything for lack of an ACL file. */
-  readonly warning?: string;
 }
 
 interface Grant {
@@ -28,6 +26,12 @@ interface Grant {
   readonly subject: string;
   readonly verbs: readonly string[];
   readonly denies: readonly string[];
+}
+
+interface TakenGrant {
+  readonly role: string;
+  readonly subject: string;
+  readonly channel: string;
 }
 
 interface UserForm {
@@ -143,9 +147,6 @@ function roleFields(chosen: Set<string>, values: RoleValues): Content {
   const line = (content: Content) =>
     h("div.field", { key: "roles" }, h("span", null, "Roles"), h("div.roles", null, content));
   if (known === undefined) return line("Reading…");
-  if (known === null && chosenRoles(chosen, values) === null) {
-    return line(h("span.quiet", null, "There is no ACL file, so this user may do everything."));
-  }
   const searches = (known?.length ?? 0) > MOST_BOXES;
   const found = known?.filter((role) => role.includes(values.role)).slice(0, MOST_BOXES) ?? [];
   // The broker lists only the first roles of a large file, so a typed name is offered too.
@@ -171,6 +172,7 @@ function roleFields(chosen: Set<string>, values: RoleValues): Content {
     searches && textField(values, "role", "Find a role"),
     line([
       [...offered].map(box),
+      known === null && h("span.quiet", null, "There is no ACL file, so there are no roles."),
     ]),
     chosen.size === 0 && h(
       "label.field",
@@ -187,7 +189,11 @@ function roleFields(chosen: Set<string>, values: RoleValues): Content {
           },
         },
         h("option", { value: "nothing" }, "The user may do nothing"),
-        h("option", { value: "file" }, "The ACL file decides by the name"),
+        h(
+          "option",
+          { value: "file" },
+          known === null ? "The user may do everything" : "The ACL file decides by the name",
+        ),
       ),
     ),
   ];
@@ -268,8 +274,7 @@ function formButton(label: string, form: () => UserForm, tone?: string): Content
     : closedButton(label, USERS_NEED);
 }
 
-function rolesOf({ roles, unknown_roles: unknown, warning }: UserRow): Content {
-  if (warning) return badge("may do everything: no ACL file", "warn");
+function rolesOf({ roles, unknown_roles: unknown }: UserRow): Content {
   if (roles === null) return "–";
   if (roles.length === 0) return badge("may do nothing", "warn");
   return roles.map((role, i) => [
@@ -281,13 +286,24 @@ function rolesOf({ roles, unknown_roles: unknown, warning }: UserRow): Content {
 /** Draws what the ACL file grants the user, if the operator may read that. */
 function grantsOf({ name: user, client_id }: UserRow): Content {
   const route = withQuery("acl", { user, client_id: client_id ?? undefined });
-  const { body } = feed<{ grants?: readonly Grant[] }>(`grants ${user}`, route);
+  const { body } = feed<{ grants?: readonly Grant[]; taken_by_channels?: readonly TakenGrant[] }>(
+    `grants ${user}`,
+    route,
+  );
+  const taken = (body?.taken_by_channels ?? []).map(({ role, subject, channel }) => (
+    {
+      role,
+      subject: `${subject} in channel ${channel}`,
+      verbs: [],
+      denies: ["without a channel rule"],
+    }
+  ));
   return body?.grants && [
     h("h3", { key: "grants title" }, "Permissions"),
     h(
       "div.panel",
       { key: "grants", id: "grants" },
-      plainTable(body.grants, "The user may do nothing.", [
+      plainTable([...body.grants, ...taken], "The user may do nothing.", [
         ["Role", "words", ({ role }) => role],
         ["On", "words", ({ subject }) => subject],
         ["May", "words", ({ verbs, denies }) => verbs.join(", ") || `not ${denies.join(", ")}`],

@@ -68,7 +68,10 @@ paths:
               schema:
                 type: object
                 required: [acl_file]
-                properties: {acl_file: {type: [string, "null"]}, everything_allowed: {type: boolean}}
+                properties:
+                  acl_file: {type: [string, "null"]}
+                  everything_allowed: {type: boolean}
+                  taken_by_channels: {type: array, description: "The parts of topic rules that lie in a channel, and so are not granted."}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/bridges:
@@ -3165,5 +3168,4 @@ components:
         has_password: {type: boolean}
         roles: {type: [array, "null"], items: {type: string}}
         unknown_roles: {type: array, items: {type: string}}
-        warning: {type: string, description: "Says that roles: [] has no effect, because there is no ACL file."}
         client_id: {type: [string, "null"]}

@@ -2,7 +2,6 @@ import type { AccessControl } from "../auth/acl/access.ts";
 import { type AmqpGrant, isTopicGrant } from "../auth/acl/amqp_rules.ts";
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { AmqpVerb } from "../auth/acl/file/document.ts";
-import { Implicit } from "../auth/acl/implicit_rights.ts";
 import { limitsTopics } from "../auth/rights.ts";
 import type { Routes } from "../broker/routes.ts";
 import { QUEUE_FORM } from "../topics/queue_filter.ts";
@@ -45,8 +44,6 @@ interface UserRules {
   readonly opens: boolean;
   /** False if no rule lets the user publish to any topic. */
   readonly writes: boolean;
-  /** The rules for bindings on `amq.topic`, or undefined if the user may receive every topic. */
-  readonly subscriber: ClientRules | undefined;
 }
 
 interface Objects {
@@ -147,25 +144,19 @@ export class AmqpPermissions {
     if (acl === undefined) {
       // Another user's queue could hold the very topics that the login's rules deny.
       const may: AmqpGrant = (_verb, _name, own) => own && rules.mayConnectAmqp;
-      return { rules, subscriber: rules, may, opens: objects.isDefault, writes: hasTopicRules };
+      return { rules, may, opens: objects.isDefault, writes: hasTopicRules };
     }
     const entry = rights?.roles ? { roles: acl.rolesNamed(rights.roles) } : acl.entry(user);
-    const limit = hasTopicRules
-      ? Implicit.OwnNames
-      : rights?.roles
-      ? access.implicitLimits.ofCarriedRoles
-      : access.implicitLimits.of(user);
-    const subscriber = acl.amqp.bindsEveryTopic(entry, limit) ? undefined : rules;
     const ruled = acl.amqp.opens(entry, user, objects);
     // Outside the default host, the stored permissions alone decide for a user without a rule.
     const delegated = !ruled && this.#restricted && !objects.isDefault && entry !== undefined;
-    const may = delegated ? () => true : acl.amqp.grant(entry, user, objects, limit);
+    const may = delegated ? () => true : acl.amqp.grant(entry, user, objects);
     const writes = hasTopicRules ||
       entry !== undefined &&
         entry.roles.some(({ rules }) =>
           rules.some((rule) => isTopicGrant(rule) && rule.verbs.includes("write"))
         );
-    return { rules, subscriber, may, opens: ruled || delegated, writes };
+    return { rules, may, opens: ruled || delegated, writes };
   }
 
   /** Returns the user's rules for MQTT topics, or undefined if nothing limits the user. */
@@ -350,7 +341,7 @@ export class AmqpPermissions {
     queue: string,
     former: boolean,
   ): AmqpRefusal | undefined {
-    const rules = this.access.hasSources ? this.#login(user)?.subscriber : undefined;
+    const rules = this.access.hasSources ? this.rulesOf(user) : undefined;
     if (rules === undefined || !this.objects.settings.crossing) return undefined;
     for (const { routingKey, boundBy } of this.objects.topicBindingsBefore(queue, former)) {
       if (boundBy === user || userOf(boundBy) !== userOf(user)) continue;
@@ -387,7 +378,7 @@ export class AmqpPermissions {
       return this.toUnbind(binding) ?? this.to(user, "read", "exchange", name);
     }
     const filter = filterOf(routingKey);
-    const rules = this.#login(user)?.subscriber;
+    const rules = this.rulesOf(user);
     if (rules === undefined || rules.maySubscribe(filter)) {
       return this.toUnbind(binding) ?? this.byStored(user, "read", "exchange", name);
     }
@@ -407,7 +398,7 @@ export class AmqpPermissions {
    * key `a.#` matches the topic `a.b/c`, but the ACL filter `a/#` does not.
    */
   hears({ boundBy }: Binding, topic: string): boolean {
-    const rules = this.#login(boundBy)?.subscriber;
+    const rules = this.rulesOf(boundBy);
     if (rules === undefined) return true;
     const channel = this.routes.holder(topic)?.name;
     if (rules.mayRead(topic, channel) || channel !== undefined && rules.mayConsume(channel)) {

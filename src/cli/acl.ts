@@ -3,15 +3,17 @@ import { Acl } from "../auth/acl/acl.ts";
 import type { UserEntry } from "../auth/acl/file/document.ts";
 import {
   type AclExplanation,
-  EVERYTHING_ALLOWED_BODY,
+  bodyWithoutAcl,
   explain,
   explanationBody,
   type GrantRow,
   type RunTimeUser,
+  type TakenRow,
   type WithheldRow,
 } from "../auth/acl/explain.ts";
 import { readAcl } from "../auth/acl/file/read.ts";
 import type { PublishRates } from "../auth/publish_rates.ts";
+import { asAsked } from "../auth/users/user.ts";
 import { Findings } from "../config/yaml/finding.ts";
 import { hidingOutput } from "../platform/text/secret_values.ts";
 import { loadConfiguration } from "../config/load.ts";
@@ -36,7 +38,7 @@ const DONE = 0;
 const REFUSED = 1;
 
 const FILES_ONLY = "note: this describes the files, not the running broker, " +
-  "which needs a reload for changed rules, and a restart if the key acl_file has changed\n";
+  "which needs a reload for changed rules, and a restart if the key acl_file was removed\n";
 
 /** @param isTerminal true if a person reads standard error, and not a script */
 export async function aclCommand(
@@ -57,12 +59,30 @@ async function describe(command: AclCommand, given: LoadingStreams): Promise<num
   }
   const on = hidingOutput(given, loading.settings.secrets);
   const { configuration } = loading;
+  let runTime: ReadonlyMap<string, RunTimeUser> | undefined;
+  if (configuration.auth?.users !== undefined) {
+    try {
+      const { storedUsers } = await import("../auth/users/inspect.ts");
+      const users = await storedUsers(configuration, on.options.readFile);
+      runTime = new Map(users.entries().map(([name, user]) => [name, asAsked(user)]));
+    } catch (error) {
+      on.stderr(`saguin: the run-time users cannot be read: ${visible(errorText(error))}\n`);
+      return REFUSED;
+    }
+  }
   const { aclFile } = configuration.mqtt;
   if (aclFile === undefined) {
+    const own = command.user === undefined ? undefined : runTime?.get(command.user);
+    const but = runTime?.values().some(({ roles }) => roles !== null)
+      ? ", except run-time users with a list of roles"
+      : "";
+    const says = own?.roles
+      ? `and the run-time user ${quoted(command.user!)} has no roles, so nothing is granted`
+      : `so whoever is admitted may do everything${but}`;
     on.stdout(
       command.json
-        ? `${visibleJson(EVERYTHING_ALLOWED_BODY)}\n`
-        : `${visible(command.file)}: names no acl_file, so whoever is admitted may do everything\n`,
+        ? `${visibleJson(bodyWithoutAcl(own))}\n`
+        : `${visible(command.file)}: names no acl_file, ${says}\n`,
     );
     return DONE;
   }
@@ -80,16 +100,6 @@ async function describe(command: AclCommand, given: LoadingStreams): Promise<num
     return REFUSED;
   }
   const acl = atOnce(Acl.compile(document, configuration));
-  let runTime: ReadonlyMap<string, RunTimeUser> | undefined;
-  if (configuration.auth?.users !== undefined) {
-    try {
-      const { inspectUsers } = await import("../auth/users/inspect.ts");
-      runTime = await inspectUsers(configuration, on.options.readFile);
-    } catch (error) {
-      on.stderr(`saguin: the run-time users cannot be read: ${visible(errorText(error))}\n`);
-      return REFUSED;
-    }
-  }
   const explainAt = (there: Acl, user: string, clientId: string | undefined) =>
     explain(there, user, clientId, runTime?.get(user));
   if (command.user === undefined) {
@@ -142,6 +152,9 @@ async function answerLines(
 function answerLine(explanation: AclExplanation, json: boolean, on: LoadingStreams): void {
   const { user } = explanation;
   on.stdout(json ? jsonLines(explanation) : tabLines(explanation));
+  for (const row of explanation.taken) {
+    on.stderr(`saguin: ${quoted(user)}: ${visible(takenText(row))}\n`);
+  }
   const unresolved = explanation.withheld.filter(({ because }) => because === "no client id");
   if (unresolved.length === 0) return;
   const rules = unresolved.map(({ subject }) => visible(subject)).join(", ");
@@ -202,9 +215,13 @@ function readable(explanation: AclExplanation): string {
     );
   }
   lines.push(grants.length === 0 ? "grants: none" : "grants:", ...table(grants));
+  if (explanation.taken.length > 0) {
+    lines.push("not granted:", ...explanation.taken.map((row) => `  ${takenText(row)}`));
+  }
   if (explanation.withheld.length > 0) {
     lines.push("rules that grant nothing here:", ...withheldTable(explanation.withheld));
   }
+  lines.push(...amqpNotes(grants));
   if (explanation.usesClientId) {
     lines.push(
       "note: a client chooses its own id, so rules with %c keep clients from accidents, " +
@@ -212,6 +229,23 @@ function readable(explanation: AclExplanation): string {
     );
   }
   return lines.map((line) => `${visible(line)}\n`).join("");
+}
+
+function takenText({ role, subject, channel, add }: TakenRow): string {
+  return `channel ${channel} takes its topics away from the rule for ${subject}; ` +
+    `to grant them, add to the role ${role}: ${add}`;
+}
+
+/** AMQP needs two kinds of rule, and a list with only one of them looks like more than it is. */
+function amqpNotes(grants: readonly GrantRow[]): string[] {
+  const logsIn = grants.some(({ kind, subject }) => kind === "broker" && subject === "amqp");
+  if (logsIn === grants.some(({ kind }) => kind === "amqp")) return [];
+  return [
+    logsIn
+      ? "note: no amqp rule grants a queue or an exchange, so the user has only the server-named " +
+        "queues that it declares, and its topics and channels"
+      : "note: the user cannot log in over AMQP without {broker: amqp, allow: [connect]}",
+  ];
 }
 
 function runTimeText({ roles, disabled, clientId }: RunTimeUser): string {

@@ -13,6 +13,9 @@ interface RetiredKey {
   readonly now: string;
 }
 
+/** Stands for the top level of the ACL file in a path. */
+export const ACL_FILE = "acl_file";
+
 export const RETIRED_KEYS: readonly RetiredKey[] = [
   {
     path: "defaults",
@@ -43,6 +46,12 @@ export const RETIRED_KEYS: readonly RetiredKey[] = [
     path: "bridges.*.strict_sparkplug_order",
     accepted: ["true"],
     now: "a bridge always keeps the order of Sparkplug messages across their topics",
+  },
+  {
+    path: `${ACL_FILE}.implicit_amqp_rights`,
+    accepted: ["refuse"],
+    now: "an AMQP user gets only what a rule grants, such as the wide " +
+      '{amqp: "*", allow: [configure, write, read]}',
   },
   // `true` asked for servers with version 1 certificates, and `false` for the proof of their keys.
   ...["bridges.*", "broker.auth.http", "broker.auth.jwt", "broker.storage.providers.*"].map((

@@ -13,7 +13,6 @@ const OF_0_7_0 = new URL(
 );
 
 const ACL = `
-implicit_amqp_rights: refuse
 anonymous: [device]
 users: {}
 roles:

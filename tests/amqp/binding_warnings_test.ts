@@ -24,17 +24,12 @@ Deno.test("the rules that a role lacks are named, and adding them ends the warni
   const cases: [rules: string, missing?: string][] = [
     [""],
     ["{topic: a/#, allow: [read]}, {topic: a/b, allow: [write]}"],
-    ["{topic: a/#, allow: [write]}", '{topic: "a/#", allow: [read]}'],
+    ["{topic: a/#, allow: [write]}"],
     [
-      "{topic: a/#, allow: [read]}, {channel: events, allow: [write]}",
-      '{channel: "events", allow: [read]}',
-    ],
-    [
-      "{channel: events, filter: plant/%u/#, allow: [write]}",
+      `${QUEUES}, {channel: events, filter: plant/%u/#, allow: [write]}`,
       '{channel: "events", filter: "plant/%u/#", allow: [read]}',
     ],
-    ["{channel: jobs, allow: [write, consume]}", EVERYTHING],
-    ["{topic: a/%c, allow: [read]}", EVERYTHING],
+    ["{amqp: amq.topic, allow: [read]}, {topic: a/%c, allow: [read]}", EVERYTHING],
     [QUEUES],
     [`${QUEUES}, {topic: a, allow: [read]}, {topic: b, allow: [write]}`],
     [`${QUEUES}, {topic: b, allow: [write]}`, '{topic: "b", allow: [read]}'],
@@ -73,36 +68,6 @@ Deno.test("--check-config prints the warning where topics cross, and still succe
       /^warning: .*role erp .*\{channel: "events", allow: \[read\]\}\n$/,
     );
     assert.equal(await check(false), "");
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-});
-
-Deno.test("R15 --check-config names a role with implicit AMQP rights beside users with rules", async () => {
-  const place = temporaryPlace();
-  const { directory } = place;
-  Deno.writeTextFileSync(`${directory}/users`, `ann:${cheapHash("a")}\n`, { mode: 0o600 });
-  Deno.writeTextFileSync(
-    `${directory}/saguin.yaml`,
-    configurationText(place, {
-      mqtt: `password_file: ${directory}/users\nacl_file: ${directory}/acl`,
-      broker: 'amqp: {listen: {tcp: {address: "127.0.0.1:5672"}}}',
-    }),
-  );
-  const check = async (implicit: string) => {
-    const connect = "{broker: amqp, allow: [connect]}";
-    Deno.writeTextFileSync(
-      `${directory}/acl`,
-      `roles: {erp: [${connect}, ${QUEUES}], bare: [${connect}]}\n` +
-        `users: {ann: [erp], bob: [bare]}\nimplicit_amqp_rights: ${implicit}`,
-    );
-    const { code, stderr } = await runToEnd(["--check-config", `${directory}/saguin.yaml`]);
-    assert.equal(code, 0);
-    return stderr;
-  };
-  try {
-    assert.match(await check("grant"), /role bare has implicit AMQP.*implicit_amqp_rights: refuse/);
-    assert.doesNotMatch(await check("refuse"), /implicit/);
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }

@@ -12,7 +12,6 @@ import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
 import * as amqp from "./support/amqp_bytes.ts";
 import { AmqpClient } from "./support/client.ts";
-import { cheapHash } from "../auth/support.ts";
 import { AmqpHouse } from "./support/house.ts";
 import { persistent, withQueues } from "./support/shortcuts.ts";
 
@@ -139,29 +138,6 @@ Deno.test("the start says what it found and how it acknowledges; metrics say wha
   await broker.kill();
   await broker.startAgain();
   await broker.line(/AMQP recovered what is stored.* queues=1 messages=2/);
-});
-
-Deno.test("the check and the start say what an ACL file grants by silence, and the line to write", async () => {
-  const rule = '{amqp: "*", allow: [configure, write, read]}, {topic: "#", allow: [read]}';
-  const write = (directory: string, more: string) =>
-    Deno.writeTextFileSync(
-      `${directory}/acl`,
-      `roles: {erp: [{broker: amqp, allow: [connect]}, ${more}]}\nusers: {ann: [erp]}`,
-    );
-  await using broker = await BrokerProcess.start((place) => {
-    write(place.directory, "");
-    Deno.writeTextFileSync(`${place.directory}/users`, `ann:${cheapHash("a")}\n`, { mode: 0o600 });
-    return configurationText(place, {
-      mqtt: `password_file: ${place.directory}/users\nacl_file: ${place.directory}/acl`,
-      broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${freePort()}"}}}`,
-    });
-  });
-  await broker.line(/acl_file has no amqp: rule.* role=erp write=.*configure, write, read/);
-  const check = () => runToEnd(["--check-config", broker.configurationPath]);
-  const { code, stderr } = await check();
-  assert.deepEqual([code, stderr.includes("role erp"), stderr.includes(rule)], [0, true, true]);
-  write(broker.directory, rule);
-  assert.equal((await check()).stderr, "");
 });
 
 Deno.test("--check-storage finds AMQP rows that no broker writes", async () => {

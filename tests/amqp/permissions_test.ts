@@ -17,6 +17,8 @@ import {
 const ALL = "[configure, write, read]";
 const MINE = "{topic: mine/#, allow: [read, write]}";
 
+const only = (...names: string[]) => names.map((name) => `{amqp: "${name}", allow: ${ALL}}`);
+
 /** Puts a file in force in which each user has these rules. */
 function grant({ house }: AmqpHouse, users: Record<string, string[]>): void {
   const roles = Object.entries(users)
@@ -71,7 +73,7 @@ async function publishByMqtt(house: AmqpHouse, ...topics: string[]): Promise<voi
 
 Deno.test("a binding to amq.topic is asked as a subscription, and each message as a delivery", async () => {
   await using house = await AmqpHouse.open();
-  grant(house, { ann: [MINE] });
+  grant(house, { ann: [MINE, ...only("q")] });
   using ann = await house.client({ user: "ann" });
   await ann.declare("q");
   assert.equal(
@@ -105,13 +107,13 @@ Deno.test("each verb grants its methods and no others", async () => {
   }
 });
 
-Deno.test("without a rule a login has what it declared, after a crash too, and no way into the rest", async () => {
+Deno.test("a login has what its rules name, and no way into the rest", async () => {
   await using before = await AmqpHouse.open({ channels: "jobs: {type: queue, filter: jobs}" });
   using ann = await before.client({ user: "ann" });
   await declareAll(ann, { hers: {} });
   await ann.call(amqp.exchangeDeclare(1, "x", "fanout", { durable: true }), "exchange.declare-ok");
   await using house = await before.killed();
-  grant(house, { ann: [], eve: [], bob: [`{amqp: "%u-*", allow: ${ALL}}`] });
+  grant(house, { ann: only("hers"), eve: only("q", "e", "d", "a"), bob: only("%u-*") });
   using eve = await house.client({ user: "eve" });
   assert.equal(
     await outcomes(
@@ -148,13 +150,15 @@ Deno.test("without a rule a login has what it declared, after a crash too, and n
   assert.deepEqual(await bob.drain(queue), ["m"]);
 });
 
-Deno.test("a file without any amqp rule grants every name; a regular expression is no rule", async () => {
+Deno.test("a file without any amqp rule grants no name, not even to its declarer; a regular expression is no rule", async () => {
   await using house = await AmqpHouse.open();
-  grant(house, { ann: [], bob: [] });
   using ann = await house.client({ user: "ann" });
   using bob = await house.client({ user: "bob" });
   await declareAll(ann, { shared: {} });
-  assert.equal(await outcomes(bob, ...everythingWith("shared")), "+++++++");
+  grant(house, { ann: [], bob: [] });
+  for (const client of [ann, bob]) {
+    assert.equal(await outcomes(client, ...everythingWith("shared")), "-------");
+  }
   assert.match(
     aclFindings(oneRole('{amqp: "^bob-.*", allow: [read]}')).join(),
     /no pattern of names/,
@@ -190,27 +194,23 @@ Deno.test("a reload cancels a consumer that lost its right, and suspends a bindi
   assert.deepEqual(await arrivals(), ["mine/a", "fanout"]);
 });
 
-Deno.test("a login that may only connect binds every topic, until the file says more or drops it", async () => {
+Deno.test("a login without a topic rule hears no topic, even through a binding from before", async () => {
   await using house = await AmqpHouse.open();
   using ann = await house.client({ user: "ann" });
-  await ann.declare("q");
-  const files: Record<string, string[]>[] = [
-    { ann: [] },
-    { ann: [MINE] },
-    { ann: [], bob: ["{amqp: b, allow: [read]}"] },
-    { bob: [] },
-  ];
-  for (const [i, users] of files.entries()) {
-    grant(house, users);
-    assert.equal(await outcomes(ann, toTopics("#")), i === 0 ? "+" : "-");
+  const { queue } = await ann.declare("");
+  const everyTopic = amqp.queueBind(1, queue, "amq.topic", "#");
+  assert.equal(await outcomes(ann, everyTopic), "+");
+  for (const rules of [[], [MINE], only("*")]) {
+    grant(house, { ann: rules });
+    assert.equal(await outcomes(ann, everyTopic), "-");
     await publishByMqtt(house, "any");
-    assert.deepEqual(await ann.drain("q"), i === 0 ? ["any"] : []);
+    assert.deepEqual(await ann.drain(queue), []);
   }
 });
 
-Deno.test("a name that was free when it was named is no way into what another user declares", async () => {
+Deno.test("a name that a user has lost since naming it is no way into what another user declares", async () => {
   await using house = await AmqpHouse.open();
-  grant(house, { ann: [], eve: [], bob: [`{amqp: "%u-*", allow: ${ALL}}`] });
+  grant(house, { ann: only("hers", "x"), eve: only("*") });
   using eve = await house.client({ user: "eve" });
   using slow = await house.client({ user: "eve" });
   using ann = await house.client({ user: "ann" });
@@ -218,6 +218,7 @@ Deno.test("a name that was free when it was named is no way into what another us
   const args = { "alternate-exchange": "x" };
   await eve.call(amqp.exchangeDeclare(1, "e", "direct", { args }), "exchange.declare-ok");
   assert.equal(await outcomes(slow, TX_SELECT, persistent("hers", "commit")), "++");
+  grant(house, { ann: only("hers", "x"), eve: only("a", "b", "e") });
   await ann.declare("hers");
   await ann.call(amqp.exchangeDeclare(1, "x", "fanout"), "exchange.declare-ok");
   await ann.call(amqp.queueBind(1, "hers", "x"), "bind-ok");
@@ -227,7 +228,7 @@ Deno.test("a name that was free when it was named is no way into what another us
   const committed = await outcomes(slow, TX_COMMIT);
   assert.deepEqual([await ann.drain("hers"), committed], [[], "-"]);
 
-  grant(house, { ann: [], eve: [`{amqp: "*", allow: ${ALL}}`] });
+  grant(house, { ann: only("hers", "x"), eve: only("*") });
   await house.time.pass(2_000);
   await holds(house, "hers", 2);
 });

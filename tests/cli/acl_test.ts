@@ -277,3 +277,36 @@ Deno.test("on a terminal, a note says that the running broker may differ from th
   assert.deepEqual({ ...shown, stderr: "" }, piped);
   assert.match(shown.stderr, /^note: this describes the files, not the running broker/);
 });
+
+Deno.test("a topic that a channel takes away is named, until a rule of that user decides it", async () => {
+  const listed = (more: string, options: Options = { user: "p-1" }) => {
+    const acl = `roles: {press: [{topic: "plant/%u/#", allow: [write]}], more: [${more}]}\n` +
+      'users: {"*": [press, more]}';
+    return run({ ...options, files: { "/acl.yaml": acl } });
+  };
+  const add = "{channel: 'log', filter: 'plant/%u/#', allow: [write]}";
+  const says = "channel log takes its topics away from the rule for plant/p-1/#; " +
+    `to grant them, add to the role press: ${add}\n`;
+  assert.ok((await listed("")).stdout.includes(`not granted:\n  ${says}`));
+  assert.equal((await listed("", { input: ["p-1"] })).stderr, `saguin: "p-1": ${says}`);
+  assert.deepEqual(
+    JSON.parse((await listed("", { user: "p-1", json: true })).stdout).taken_by_channels,
+    [{ role: "press", subject: "plant/p-1/#", channel: "log", add }],
+  );
+  const only = (user: string) => `{channel: log, filter: plant/${user}/#, allow: [write]}`;
+  assert.match((await listed(only("p-2"))).stdout, /not granted/);
+  for (const rule of [add, only("p-1"), "{topic: plant/+/log/#, deny: [write]}"]) {
+    assert.doesNotMatch((await listed(rule)).stdout, /not granted/, rule);
+  }
+});
+
+Deno.test("a user with only one of the two kinds of AMQP rule is told what it lacks", async () => {
+  const listed = async (...rules: string[]) => {
+    const files = { "/acl.yaml": `roles: {app: [${rules}]}\nusers: {app: [app]}` };
+    return (await run({ user: "app", files })).stdout;
+  };
+  const [connect, names] = ["{broker: amqp, allow: [connect]}", "{amqp: q, allow: [read]}"];
+  assert.match(await listed(connect), /no amqp rule grants a queue/);
+  assert.match(await listed(names), /cannot log in over AMQP/);
+  assert.doesNotMatch(await listed(connect, names), /note:/);
+});

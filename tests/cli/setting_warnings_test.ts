@@ -111,24 +111,3 @@ Deno.test("the start and the page warn too, until the new provider has data", as
   await retain();
   assert.doesNotMatch(await warnings(broker.configurationPath), /starts empty/);
 });
-
-Deno.test("roles: [] without an ACL file is warned of everywhere, until the roles are chosen", async () => {
-  await using start = await ShortStart.open("auth: {users: {}}");
-  const { broker } = start;
-  const post = async (verb: string, body: object) =>
-    (await start.ask(`users/${verb}`, body)).json();
-  const said = /roles: \[\] has no effect without an ACL file.* may do everything/;
-  assert.equal((await post("add", { name: "plain", password: "secret" })).warning, undefined);
-  assert.doesNotMatch(await problems(start) + await warnings(broker.configurationPath), said);
-  assert.match((await post("add", { name: "ada", password: "secret", roles: [] })).warning, said);
-  await broker.line(said);
-  assert.match((await post("change", { name: "plain", roles: [] })).warning, said);
-  assert.match((await post("change", { name: "ada", password: "another" })).warning, said);
-  await start.restart();
-  assert.match(await broker.line(said), /users=2/);
-  assert.match(await problems(start), said);
-  assert.match(await warnings(broker.configurationPath), /user (ada|plain) and 1 more may do/);
-  assert.equal((await post("disable", { name: "plain" })).warning, undefined);
-  assert.equal((await post("change", { name: "ada", roles: null })).warning, undefined);
-  assert.doesNotMatch(await problems(start) + await warnings(broker.configurationPath), said);
-});

@@ -75,7 +75,7 @@ Deno.test("listeners with TLS, proxies and login sources", async (test) => {
     users: ["ann"],
     acl:
       `roles: {own: [{topic: "own/%u", allow: [write, read]}], all: [{topic: "#", allow: [write, read]},
-      {broker: amqp, allow: [connect]}]}\nusers: {ann: [all], "press-*": [own]}`,
+      {broker: amqp, allow: [connect]}, {amqp: q, allow: [configure, write, read]}]}\nusers: {ann: [all], "press-*": [own]}`,
   };
   using receiver = new Receiver();
   let backEndFails = false;

@@ -29,7 +29,7 @@ const MADE_FILES = {
   key_file: own.key,
   password_file: PASSWORDS,
   acl_file: "roles: {all: [{topic: stored/#, allow: [read, write]}]}\nusers: {device: [all]}\n" +
-    "anonymous: [all]\nimplicit_amqp_rights: refuse\n",
+    "anonymous: [all]\n",
 };
 
 async function written(directory: string, ...args: string[]): Promise<string> {

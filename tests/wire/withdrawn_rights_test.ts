@@ -12,7 +12,7 @@ import { openDatabase } from "../support/database.ts";
 
 const ROLES = `roles:
   all: [{topic: "#", allow: [read, write]}]
-  amqp: [{broker: amqp, allow: [connect]}]
+  amqp: [{broker: amqp, allow: [connect]}, {amqp: q, allow: [configure]}]
   plain: [{broker: features, deny: [share, will]}]
   brief: [{broker: features, deny: [persistent]}]
 `;

@@ -11,7 +11,6 @@ import {
   GrantedRules,
   type MissingChannelRule,
 } from "./client_rules.ts";
-import { ImplicitLimits } from "./implicit_rights.ts";
 import type { AclContext } from "./file/read.ts";
 import { holdsToken } from "../identity.ts";
 import type { Lapse } from "../login.ts";
@@ -19,7 +18,6 @@ import type { Login, LoginRights } from "../../storage/contract.ts";
 
 /** Holds the broker's current ACL, and keeps each client's permissions up to date with it. */
 export class AccessControl {
-  readonly implicitLimits = new ImplicitLimits();
   #acl: Acl | undefined;
   #version = 0;
   #open: ClientRules;
@@ -91,7 +89,6 @@ export class AccessControl {
 
   /** The new rules apply to every client, online or offline, from its next permission check. */
   replace(acl: Acl): void {
-    if (this.#acl !== undefined) this.implicitLimits.record(this.#acl);
     this.#acl = acl;
     this.refresh();
   }

@@ -19,7 +19,7 @@ const FEW_RULES = 64;
 export class Acl {
   readonly amqp: AmqpRules;
   readonly #channels: ChannelsByName;
-  readonly #holders: TopicHolders<ChannelConfiguration>;
+  readonly holders: TopicHolders<ChannelConfiguration>;
   /** These apply to every user for whom the ACL file sets no limits. */
   readonly broadRates: PublishRates;
   readonly #exact = new Map<string, UserEntry>();
@@ -34,7 +34,7 @@ export class Acl {
   ) {
     this.amqp = new AmqpRules(document, "auth" in aclContext);
     this.#channels = channelsByName(aclContext.channels);
-    this.#holders = holdersOf(aclContext.channels);
+    this.holders = holdersOf(aclContext.channels);
     this.broadRates = broadRates(aclContext);
   }
 
@@ -106,7 +106,7 @@ export class Acl {
     const grants = roles && new Grants(roles, { user, clientId });
     return new GrantedRules(
       this.#channels,
-      this.#holders,
+      this.holders,
       grants,
       this.rates(entry),
       this.document.narrows,

@@ -3,7 +3,8 @@ import type { PublishRates } from "../publish_rates.ts";
 import type { UserRecord } from "../users/user.ts";
 import type { Acl } from "./acl.ts";
 import { amqpHosts, amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
-import type { Feature, Rule, TopicRule, UserEntry, Verb } from "./file/document.ts";
+import type { Feature, Role, Rule, TopicRule, UserEntry, Verb } from "./file/document.ts";
+import { channelRulesFor } from "./file/taken_topics.ts";
 import {
   forEveryName,
   type Subject,
@@ -28,6 +29,16 @@ export interface WithheldRow extends GrantRow {
   readonly because: WithheldValue;
 }
 
+/** The part of a `topic` rule that lies in a channel, and that no other rule of the user decides. */
+export interface TakenRow {
+  readonly role: string;
+  /** The filter of the `topic` rule, filled in for the user. */
+  readonly subject: string;
+  readonly channel: string;
+  /** The rule that would grant it, in YAML. */
+  readonly add: string;
+}
+
 export type RunTimeUser = Pick<UserRecord, "roles" | "disabled" | "clientId">;
 
 export interface AclExplanation {
@@ -42,6 +53,7 @@ export interface AclExplanation {
   readonly patterns: readonly string[];
   readonly grants: readonly GrantRow[];
   readonly withheld: readonly WithheldRow[];
+  readonly taken: readonly TakenRow[];
   /** Undefined if no client id was given. */
   readonly clientIdAllowed: boolean | undefined;
   readonly rates: PublishRates;
@@ -80,12 +92,38 @@ export function explain(
     patterns: acl.document.entries.map(({ pattern }) => pattern.text),
     grants,
     withheld: held,
+    taken: takenRows(acl, roles ?? [], subject),
     clientIdAllowed: clientId === undefined
       ? undefined
       : acl.admits(user, clientId) && (runTime?.clientId ?? clientId) === clientId,
     rates: acl.rates(entry),
     usesClientId: fileUsesClientId(acl),
   };
+}
+
+function takenRows({ holders }: Acl, roles: readonly Role[], subject: Subject): TakenRow[] {
+  const holds = (rule: Rule) => whyWithheld(rule, subject) === undefined;
+  const others = roles.flatMap(({ rules }) => rules)
+    .filter((rule) => rule.kind === "channel" || rule.kind === "topic")
+    .filter((rule) => (rule.kind === "channel" || rule.deny) && holds(rule))
+    .map((rule) => ({ ...rule, filters: rule.filters.map((each) => substitute(each, subject)) }));
+  const taken: TakenRow[] = [];
+  for (const { name: role, rules } of roles) {
+    for (const rule of rules) {
+      if (rule.kind !== "topic" || rule.deny || !holds(rule)) continue;
+      for (const written of rule.filters) {
+        const filter = substitute(written, subject);
+        for (const [channel, own] of channelRulesFor(filter, rule.verbs, holders, others)) {
+          // Other users share the role, so the rule to add keeps `%u` and `%c`.
+          const add = filter === written
+            ? own
+            : channelRulesFor(written, rule.verbs, holders).get(channel) ?? own;
+          taken.push({ role, subject: filter, channel, add });
+        }
+      }
+    }
+  }
+  return taken;
 }
 
 function isDenial(rule: Rule): rule is TopicRule & { deny: true } {
@@ -156,6 +194,7 @@ export function explanationBody(explanation: AclExplanation) {
     patterns_in_file: patterns,
     grants,
     grants_withheld: explanation.withheld.map(({ because: _, ...asWritten }) => asWritten),
+    ...explanation.taken.length > 0 && { taken_by_channels: explanation.taken },
     client_id_allowed: clientIdAllowed ?? null,
     ...runTime && {
       run_time_user: {
@@ -167,4 +206,7 @@ export function explanationBody(explanation: AclExplanation) {
   };
 }
 
-export const EVERYTHING_ALLOWED_BODY = { acl_file: null, everything_allowed: true } as const;
+/** Without an ACL file no role is known, so a run-time user with a list of roles has no rights. */
+export function bodyWithoutAcl(runTime: RunTimeUser | undefined) {
+  return { acl_file: null, everything_allowed: !runTime?.roles };
+}

@@ -112,7 +112,7 @@ export class UserDirectory {
     const { name } = record;
     const { maxUsers } = this.options;
     return this.#inTurn(name, async () => {
-      const user = withNewId(this.#withRoles(record, null));
+      const user = withNewId(record);
       this.#check(user, undefined);
       if (this.#users.has(name)) throw new UserRefused("taken", "this user exists already");
       if (this.options.inPasswordFile(name)) {
@@ -135,8 +135,7 @@ export class UserDirectory {
   change(name: string, change: UserChange): Promise<StoredUser> {
     return this.#inTurn(name, async () => {
       const before = this.#existing(name);
-      const asked = { ...before, ...change };
-      const user = change.roles === undefined ? asked : this.#withRoles(asked, before.roles);
+      const user = { ...before, ...change };
       this.#check(user, before);
       await this.#write(name, user, change.disabled ? { ...before, disabled: true } : undefined);
       return user;
@@ -167,14 +166,6 @@ export class UserDirectory {
     throw new UserRefused("missing", `there is no such user${more}`);
   }
 
-  /** Without an ACL file there are no roles to choose, so an empty list takes nothing away. */
-  #withRoles<User extends UserRecord>(asked: User, before: UserRecord["roles"]): User {
-    const { askedNoRoles: _, ...user } = asked;
-    const isChoice = before !== null || asked.roles?.length !== 0 ||
-      this.options.roles() !== undefined;
-    return (isChoice ? user : { ...user, roles: null, askedNoRoles: true }) as User;
-  }
-
   #check(user: StoredUser, before: StoredUser | undefined): void {
     const fault = userFault(user);
     if (fault !== undefined) throw new UserRefused("invalid", fault);
@@ -184,7 +175,7 @@ export class UserDirectory {
       throw new UserRefused(
         "invalid",
         this.options.roles() === undefined
-          ? "roles need an ACL file; set broker.mqtt.acl_file, or give the user no roles"
+          ? "roles need an ACL file; set broker.mqtt.acl_file, or leave roles out"
           : `the ACL file has no role ${JSON.stringify(unknown)}; add it there and reload`,
       );
     }

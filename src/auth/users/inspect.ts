@@ -17,7 +17,7 @@ import type { StoredUser } from "./user.ts";
  * no broker has created the database yet.
  * @throws Error if the database cannot be read
  */
-export async function inspectUsers(
+export async function storedUsers(
   configuration: Configuration,
   readFile: ReadFile,
 ): Promise<Map<string, StoredUser>> {

@@ -17,7 +17,7 @@ import type {
 import { UserDirectory } from "./directory.ts";
 import { DISABLED, lapseOfMark, markOf, markWithClientId } from "./mark.ts";
 import { UserStore } from "./store.ts";
-import { hasIgnoredRoles, ignoredRolesWarning, rightsOfUser, type StoredUser } from "./user.ts";
+import { rightsOfUser, type StoredUser } from "./user.ts";
 
 const SHADOWED: Lapse = { why: "a password file has the name of this user", userRemains: true };
 
@@ -45,9 +45,6 @@ export async function openUsers(host: SourceHost): Promise<UserSource> {
 export class UserSource implements LoginSource {
   /** The names of the users who are in a password file too, and of those with an unknown role. */
   readonly #troubled = { shadowed: new Set<string>(), unknownRoles: new Set<string>() };
-
-  /** The names of the users who may do everything although they were given no roles. */
-  readonly #unrestricted = new Set<string>();
 
   /** The names of removed users for whom a session or a binding may have cached empty rules. */
   readonly #withoutRights = new Set<string>();
@@ -112,11 +109,6 @@ export class UserSource implements LoginSource {
 
   /** Cached rules are dropped only if the change makes some of them wrong. */
   changed(name: string, before: StoredUser | undefined): Promise<void> {
-    const was = this.#unrestricted.delete(name);
-    if (this.ignoresRolesOf(name)) {
-      this.#unrestricted.add(name);
-      if (!was) this.#warnOfUnrestricted(name);
-    }
     const roles = (user: StoredUser | undefined) => JSON.stringify(user?.roles);
     const stale = before === undefined
       ? this.#withoutRights.has(name)
@@ -140,19 +132,6 @@ export class UserSource implements LoginSource {
     return this.host.inPasswordFile(name);
   }
 
-  /** Returns true if the user was given `roles: []`, and may do everything for lack of an ACL file. */
-  ignoresRolesOf(name: string): boolean {
-    const user = this.directory.get(name);
-    return user !== undefined && hasIgnoredRoles(user) && this.roles() === undefined;
-  }
-
-  #warnOfUnrestricted(first: string): void {
-    this.host.context.log.warn(
-      "roles: [] has no effect without an ACL file; run-time users with it may do everything",
-      { first, users: this.#unrestricted.size },
-    );
-  }
-
   reread(): PreparedReload {
     return { apply() {}, report: () => this.warn() };
   }
@@ -166,12 +145,9 @@ export class UserSource implements LoginSource {
     for (const { name } of this.directory.values()) {
       if (this.isShadowed(name)) shadowed.add(name);
       if (this.#unknownRolesOf(name).length > 0) unknownRoles.add(name);
-      if (this.ignoresRolesOf(name)) this.#unrestricted.add(name);
     }
     const [hidden] = shadowed;
     const [roleless] = unknownRoles;
-    const [unrestricted] = this.#unrestricted;
-    if (unrestricted !== undefined) this.#warnOfUnrestricted(unrestricted);
     if (hidden !== undefined) {
       log.warn("a password file has the name of a run-time user, and is asked first", {
         first: hidden,
@@ -201,9 +177,7 @@ export class UserSource implements LoginSource {
       if (this.#unknownRolesOf(name).length > 0) break;
       unknownRoles.delete(name);
     }
-    const { size } = this.#unrestricted;
     return [
-      size > 0 && ignoredRolesWarning(size === 1 ? "a run-time user" : `${size} run-time users`),
       shadowed.size > 0 && "A password file has the name of a run-time user; remove one of them",
       unknownRoles.size > 0 && "Run-time users have roles that the ACL file does not define",
       this.directory.unrestored.size > 0 &&

@@ -9,7 +9,7 @@ import { RUN_TIME_USER, userTopicOf } from "../../storage/notes/broker_kinds.ts"
 import { NoteStore, parseRights } from "../../storage/notes/store.ts";
 import { FIRST_OFFSET, type Message } from "../../storage/record.ts";
 import { userFault } from "../../passwords/user_fault.ts";
-import { type StoredUser, type UserRecord, withNewId } from "./user.ts";
+import { asAsked, type StoredUser, type UserRecord, withNewId } from "./user.ts";
 
 export class UserStore {
   private constructor(readonly provider: Provider, private readonly notes: NoteStore<StoredUser>) {}
@@ -21,11 +21,12 @@ export class UserStore {
 
   /** @throws Error if a record is damaged */
   async *all(): AsyncGenerator<StoredUser> {
-    for await (const { note } of this.notes.sound("#")) yield note;
+    for await (const { note } of this.notes.sound("#")) yield asAsked(note);
   }
 
-  get(name: string): Promise<StoredUser | undefined> {
-    return this.notes.read(userTopicOf(name));
+  async get(name: string): Promise<StoredUser | undefined> {
+    const user = await this.notes.read(userTopicOf(name));
+    return user && asAsked(user);
   }
 
   /**

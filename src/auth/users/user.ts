@@ -14,7 +14,7 @@ export interface UserRecord {
    * cannot give more. With null, the ACL file's entry for the name decides.
    */
   readonly roles: readonly string[] | null;
-  /** Set if `roles` is null although an empty list was asked for, because there was no ACL file. */
+  /** Only in stored records: 0.9.0 wrote this and null for an empty list if it had no ACL file. */
   readonly askedNoRoles?: true;
   /** The only MQTT client id with which the user may connect. Undefined allows every id. */
   readonly clientId?: string | undefined;
@@ -38,13 +38,7 @@ export function rightsOfUser({ roles }: UserRecord): LoginRights | undefined {
   return roles === null ? undefined : { roles };
 }
 
-/** Returns true if the user was meant to do nothing. Without an ACL file it may do everything. */
-export function hasIgnoredRoles({ askedNoRoles, roles, disabled }: UserRecord): boolean {
-  return askedNoRoles === true && roles === null && !disabled;
-}
-
-/** @param who the user or the users who have such roles */
-export function ignoredRolesWarning(who: string): string {
-  return `roles: [] has no effect without an ACL file, so ${who} may do everything; ` +
-    "set broker.mqtt.acl_file and then the roles, or disable the user, or accept it with roles: null";
+/** Returns a stored user with the roles that its operator asked for. */
+export function asAsked({ askedNoRoles, ...user }: StoredUser): StoredUser {
+  return askedNoRoles ? { ...user, roles: [] } : user;
 }

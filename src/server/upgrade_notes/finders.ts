@@ -1,3 +1,5 @@
+import { amqpRightsNotes } from "./amqp_rights.ts";
+import { emptyRolesNotes } from "./empty_roles.ts";
 import { databasePasswordNotes } from "./database_password.ts";
 import { goAuthResponseNotes } from "./go_auth_response.ts";
 import type { NoteFinder } from "./note.ts";
@@ -8,6 +10,8 @@ import { tokenAudienceNotes } from "./token_audience.ts";
 
 /** One for each kind of note, in the order in which they are printed. */
 export const NOTE_FINDERS: readonly NoteFinder[] = [
+  amqpRightsNotes,
+  emptyRolesNotes,
   tokenAudienceNotes,
   goAuthResponseNotes,
   sharedSessionNotes,

@@ -49,8 +49,6 @@ const EVERYBODY: Rule[] = [
   { topic: "marker", allow: ["read"] },
   { channel: "log", filter: "log/marker", allow: ["read"] },
   { channel: "state", filter: "log/marker/state", allow: ["read"] },
-  // A user without any `amqp` rule has implicit rights, unless the file refuses those.
-  { amqp: "unused", allow: ["read"] },
 ];
 
 const GRANTS: Rule[] = [
@@ -200,7 +198,6 @@ const scenarios = fc.record({
   rules: fc.tuple(...USERS.map(() => rulesOfOne)),
   keys: fc.record({
     wide_filters: fc.constantFrom("refuse", "narrow"),
-    implicit_amqp_rights: fc.constantFrom("grant", "refuse"),
   }),
   /** Routes and bindings are made with every right, and the drawn file comes by a reload. */
   lockedDownLater: fc.boolean(),
@@ -228,7 +225,7 @@ type Scenario = typeof scenarios extends fc.Arbitrary<infer Drawn> ? Drawn : nev
 const LOCKDOWNS = GRANTS.filter((rule) => rule.amqp).flatMap((lost, _, onNames) =>
   onNames.filter((rule) => rule !== lost).map((removed): [Scenario] => [{
     rules: USERS.map(() => ({ lacking: [lost], denials: [], removed: [removed] })),
-    keys: { wide_filters: "refuse", implicit_amqp_rights: "refuse" },
+    keys: { wide_filters: "refuse" },
     lockedDownLater: true,
     readers: [],
     writers: Object.keys(WRITERS).map((by) => ({
@@ -240,15 +237,12 @@ const LOCKDOWNS = GRANTS.filter((rule) => rule.amqp).flatMap((lost, _, onNames) 
   }])
 );
 
-function rulesOf({ rules, keys }: Scenario, reduced: boolean): Rules {
-  const common = keys.implicit_amqp_rights === "grant"
-    ? EVERYBODY
-    : EVERYBODY.filter((rule) => !rule.amqp);
+function rulesOf({ rules }: Scenario, reduced: boolean): Rules {
   const own = rules.map(({ lacking, denials, removed }, i) => {
     const grants = GRANTS.filter((rule) =>
       !lacking.includes(rule) && !(reduced && removed.includes(rule))
     );
-    return [USERS[i], [...common, ...grants, ...denials]];
+    return [USERS[i], [...EVERYBODY, ...grants, ...denials]];
   });
   return { root: ROOT, ...Object.fromEntries(own) };
 }
@@ -401,7 +395,6 @@ Deno.test("nothing passes between virtual hosts, and a rule counts only in its o
     {
       root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
       ann: ROOT,
-      bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],
     },
     { channels: CHANNELS },
   );

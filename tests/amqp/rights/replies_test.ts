@@ -16,7 +16,7 @@ const RULES = {
   d1: DEVICE,
   d2: DEVICE,
   curious: [ALL_TOPICS],
-  bare: [],
+  bare: [ALL_NAMES],
 };
 
 async function started(): Promise<RightsSite> {

@@ -183,17 +183,26 @@ Deno.test("R15 dead letters and alternate exchanges wait for a user with the rig
   assert.deepEqual(await site.drain("root", "invoices"), ["alternate 2", "letter 2"]);
 });
 
-Deno.test("R15 with implicit_amqp_rights: refuse, removing the last rule of a user or of the file opens nothing", async () => {
-  await using site = await RightsSite.start({ app: [] });
-  await site.does("app", ...boundQueue("q", "#"));
-  await site.reload({ app: [] }, { implicit_amqp_rights: "refuse" });
-  for (const method of [amqp.get(1, "q"), amqp.queueDeclare(1, "other")]) {
-    assert.equal(await site.attempt("app", method), 403);
+Deno.test("R19 removing the last rule of a user or of the file opens nothing, also after a restart", async () => {
+  const orders = { amqp: "orders", allow: ["write"] };
+  await using site = await RightsSite.start({ root: [ALL_NAMES, ALL_TOPICS], app: [ALL_NAMES] });
+  await site.does("app", amqp.queueDeclare(1, "q", { durable: true }));
+  const opensNothing = async () => {
+    for (const method of [amqp.get(1, "q"), amqp.queueDeclare(1, "other")]) {
+      assert.equal(await site.attempt("app", method), 403);
+    }
+    const { queue } = await (await site.amqp("app")).declare("");
+    assert.equal(await site.attempt("app", amqp.queueBind(1, queue, "amq.topic", "#")), 403);
+  };
+  for (const root of [[orders], []]) {
+    await site.reload({ root, app: [] });
+    await opensNothing();
+    await site.crash();
+    await opensNothing();
   }
-  const { queue } = await (await site.amqp("app")).declare("");
-  assert.equal(await site.attempt("app", amqp.queueBind(1, queue, "amq.topic", "#")), 403);
+  await site.reload({ app: [] }, { implicit_amqp_rights: "refuse" });
   await assert.rejects(
-    site.reload({ app: [] }, { implicit_amqp_rights: false }),
-    /write grant or refuse/,
+    site.reload({ app: [] }, { implicit_amqp_rights: "grant" }),
+    /implicit_amqp_rights no longer exists: an AMQP user gets only what a rule grants/,
   );
 });

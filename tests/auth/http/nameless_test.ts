@@ -115,9 +115,8 @@ Deno.test("a queue of a nameless client of the back end is not an anonymous clie
   await using backEnd = new TestBackEnd(() => Response.json({ result: "allow" }));
   const [closed, open] = [freePort(), freePort()];
   const acl =
-    `roles: {r: [{topic: "a/#", allow: [read, write]}, {broker: amqp, allow: [connect]}],\n` +
-    `  other: [{amqp: reserved, allow: [read]}]}\n` +
-    `users: {"*": {roles: [r]}}\n`;
+    `roles: {r: [{topic: "a/#", allow: [read, write]}, {broker: amqp, allow: [connect]}]}\n` +
+    "anonymous: [r]\n";
   await using guarded = await Guarded.start(
     { acl },
     {
@@ -129,10 +128,10 @@ Deno.test("a queue of a nameless client of the back end is not an anonymous clie
   );
   await guarded.broker.line(/the broker is running/);
   using meter = await AmqpClient.connected(closed, { user: "", password: "key" });
-  await meter.declare("inbox");
+  const { queue: inbox } = await meter.declare("");
   using anonymous = await AmqpClient.connected(open, { user: "", password: "" });
-  await anonymous.declare("own");
-  assert.deepEqual([await meter.drain("inbox"), await anonymous.drain("own")], [[], []]);
-  await anonymous.send(bytes.get(1, "inbox"));
+  const { queue: own } = await anonymous.declare("");
+  assert.deepEqual([await meter.drain(inbox), await anonymous.drain(own)], [[], []]);
+  await anonymous.send(bytes.get(1, inbox));
   await anonymous.expectChannelClose(403);
 });

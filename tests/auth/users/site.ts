@@ -25,7 +25,6 @@ const ACL = `roles:
 users:
   hub: [sensor, panel]
   "guest-*": [guest]
-implicit_amqp_rights: refuse
 `;
 
 const OPERATORS = {

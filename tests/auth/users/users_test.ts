@@ -437,7 +437,7 @@ Deno.test("the start link manages users only where there are no operators", asyn
   assert.equal(anybody.status, 403);
   const refused = await start.ask("users/add", { ...user, roles: ["sensor"] });
   assert.match((await refused.json()).reason, /roles need an ACL file/);
-  assert.equal(await start.status("users/add", { ...user, roles: [] }), 201);
+  assert.equal(await start.status("users/add", user), 201);
   assert.equal(await start.status("users/add", { ...user, name: "second" }), 507);
   using first = await WireClient.connected(start.port, { userName: "first", password: PASSWORD });
   await published(first, "any/topic", "allowed");

@@ -1,4 +1,4 @@
-"""celery_app.py PORT classic|quorum: starts a worker with Celery's defaults and prints what it does."""
+"""celery_app.py PORT classic|quorum [USER:PASSWORD]: starts a worker with Celery's defaults and prints what it does."""
 import os
 import signal
 import subprocess
@@ -13,10 +13,11 @@ from kombu import Queue
 if __name__ == "__main__":
     results = tempfile.TemporaryDirectory()
     os.environ.update(PORT=sys.argv[1], KIND=sys.argv[2], RESULTS=results.name)
+    os.environ["LOGIN"] = sys.argv[3] if len(sys.argv) > 3 else "guest:guest"
 
 WAIT = 60
 quorum = os.environ["KIND"] == "quorum"
-app = Celery("celery_app", broker=f"amqp://guest:guest@127.0.0.1:{os.environ['PORT']}//")
+app = Celery("celery_app", broker=f"amqp://{os.environ['LOGIN']}@127.0.0.1:{os.environ['PORT']}//")
 if quorum:
     # Celery has no chords with rpc://, and delays in the broker only behind a topic exchange.
     app.conf.update(

@@ -3,33 +3,25 @@
  * about users in an ACL file who probably lack that permission.
  */
 import type { ChannelConfiguration, Configuration } from "../../../config/configuration.ts";
-import { covers } from "../../../topics/filter.ts";
-import { type AmqpRules, connects } from "../amqp_rules.ts";
+import { connects } from "../amqp_rules.ts";
 import type { AclDocument, ChannelRule, Rule, TopicRule } from "./document.ts";
 import { Pattern } from "../pattern.ts";
 
 type GrantingRule = ChannelRule | TopicRule;
 
 /**
- * The broker cannot know which bindings clients will create, so it guesses. In an ACL file without
- * `amqp:` rules, it warns about:
- *
- * - a user who has topic rules but can read no topic
- * - a user who can write a topic but not read it
- *
- * In a file with `amqp:` rules, it warns only about users who can read no topic. Of these, it
- * selects:
+ * The broker cannot know which bindings clients will create, so it guesses. Of the users who can read
+ * no topic, it warns about:
  *
  * - a user who can write topics and can read queues or exchanges
  * - a user who has a `read` rule for the exchange `amq.topic`
  */
 export function bindingWarnings(
   { amqp, channels }: Configuration,
-  acl: { readonly amqp: AmqpRules; readonly document: AclDocument } | undefined,
+  acl: { readonly document: AclDocument } | undefined,
 ): string[] {
   if (!amqp?.crossing || acl === undefined) return [];
   const readable = channels.filter(({ type }) => type !== "queue");
-  const silent = acl.amqp.grantedBySilence.length > 0;
   const warnings = new Set<string>();
   // Many users may have the same roles, which are looked through once.
   const alike = Map.groupBy(
@@ -38,8 +30,8 @@ export function bindingWarnings(
   );
   for (const [entry] of alike.values()) {
     const role = entry.roles.find(connects);
-    if (role === undefined || acl.amqp.bindsEveryTopic(entry)) continue;
-    const missing = missingRules(entry.roles.flatMap(({ rules }) => rules), readable, silent);
+    if (role === undefined) continue;
+    const missing = missingRules(entry.roles.flatMap(({ rules }) => rules), readable);
     if (missing.length === 0) continue;
     warnings.add(
       `a binding to amq.topic needs read on its topics, or it is refused with 403; if users of role ` +
@@ -52,7 +44,6 @@ export function bindingWarnings(
 function missingRules(
   rules: readonly Rule[],
   readable: readonly ChannelConfiguration[],
-  silent: boolean,
 ): string[] {
   const grants = rules.filter((rule): rule is GrantingRule =>
     rule.kind === "topic"
@@ -61,34 +52,19 @@ function missingRules(
   );
   // An AMQP connection has no client id, so a rule with %c grants it nothing.
   const usable = grants.filter(({ written }) => !written?.includes("%c"));
-  const reads = usable.filter(({ verbs }) => verbs.includes("read"));
-  const unread = usable.filter((rule) => rule.verbs.includes("write") && !isRead(rule, reads));
-  if (!silent) {
-    const names = rules.flatMap((rule) =>
-      rule.kind === "amqp" && rule.vhost === undefined && rule.verbs.includes("read")
-        ? new Pattern(rule.written)
-        : []
-    );
-    const namesTopics = names.some((each) => each.literals > 0 && each.matches("amq.topic"));
-    if (reads.length > 0 || !(namesTopics || names.length > 0 && unread.length > 0)) return [];
-  }
-  const subjects = reads.length > 0 || unread.length > 0
+  if (usable.some(({ verbs }) => verbs.includes("read"))) return [];
+  const unread = usable.filter(({ verbs }) => verbs.includes("write"));
+  const names = rules.flatMap((rule) =>
+    rule.kind === "amqp" && rule.vhost === undefined && rule.verbs.includes("read")
+      ? new Pattern(rule.written)
+      : []
+  );
+  const namesTopics = names.some((each) => each.literals > 0 && each.matches("amq.topic"));
+  if (!(namesTopics || names.length > 0 && unread.length > 0)) return [];
+  const subjects = unread.length > 0
     ? unread.map(subjectOf)
     : ['topic: "#"', ...readable.map(({ name }) => `channel: "${name}"`)];
   return [...new Set(subjects)].map((subject) => `{${subject}, allow: [read]}`);
-}
-
-/** Whether `reads` allow reading every topic that `rule` applies to. */
-function isRead(rule: GrantingRule, reads: readonly GrantingRule[]): boolean {
-  const alike = reads.filter((read) => channelOf(read) === channelOf(rule));
-  if (alike.some(({ written }) => written === undefined)) return true;
-  const filters = alike.flatMap(({ filters }) => filters);
-  return rule.written !== undefined &&
-    rule.filters.every((filter) => filters.some((wider) => covers(wider, filter)));
-}
-
-function channelOf(rule: GrantingRule): string | undefined {
-  return rule.kind === "channel" ? rule.channel : undefined;
 }
 
 function subjectOf(rule: GrantingRule): string {

@@ -10,6 +10,7 @@ import { at, type Findings } from "../../../config/yaml/finding.ts";
 import { quoted } from "../../../platform/text/visible.ts";
 import { read as readValue } from "../../../config/values/kinds.ts";
 import type { Key } from "../../../config/table/key.ts";
+import { ACL_FILE, retiredFault, retiredKey } from "../../../config/retired.ts";
 import { count, size } from "../../../config/table/kinds.ts";
 import { hasControlCharacter } from "../../../passwords/lines.ts";
 import type { PublishRates } from "../../publish_rates.ts";
@@ -61,7 +62,6 @@ const KEYS = [
   ...ASSIGNMENT_KEYS,
   "listeners",
   "wide_filters",
-  "implicit_amqp_rights",
   "shared_client_ids",
 ];
 
@@ -122,7 +122,8 @@ class AclReader {
       const says = "is not how users are granted roles; write users:, by user name";
       findings.add(clients.place, "clients", says);
     }
-    const known = top.filter((entry) => entry !== clients);
+    const retired = this.#readRetired(top);
+    const known = top.filter((entry) => entry !== clients && !retiredKey(ACL_FILE, entry.key));
     const fields = fieldsOf(known, "", KEYS, findings);
     const roles = fields.get("roles");
     if (roles !== undefined) yield* this.#readRoles(roles);
@@ -138,7 +139,7 @@ class AclReader {
       ...yield* this.#readAssignments(fields, ""),
       listeners: yield* this.#readListeners(fields.get("listeners")),
       narrows: this.#readWideFilters(fields.get("wide_filters")),
-      implicitAmqpRights: this.#readImplicitRights(fields.get("implicit_amqp_rights")),
+      retired,
       sharedClientIds: this.#readSharedIds(fields.get("shared_client_ids")),
     };
   }
@@ -180,13 +181,15 @@ class AclReader {
     return word?.text === "narrow";
   }
 
-  #readImplicitRights(entry: MapEntry | undefined): boolean {
-    const word = entry && textOf(entry.value, entry.key, "grant or refuse", this.findings);
-    if (word !== undefined && word.text !== "grant" && word.text !== "refuse") {
-      const says = "is not one of its two values; write grant or refuse";
-      this.findings.add(word.place, "implicit_amqp_rights", says, word.text);
-    }
-    return word?.text !== "refuse";
+  #readRetired(top: readonly MapEntry[]): AclDocument["retired"] {
+    return top.flatMap((entry) => {
+      const retired = retiredKey(ACL_FILE, entry.key);
+      if (retired === undefined) return [];
+      const fault = retiredFault(retired, entry);
+      if (fault === undefined) return { path: entry.key, place: entry.place };
+      this.findings.add(entry.place, entry.key, fault);
+      return [];
+    });
   }
 
   #readSharedIds(entry: MapEntry | undefined): readonly Pattern[] {

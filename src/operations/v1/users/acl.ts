@@ -1,5 +1,5 @@
 import type { Acl } from "../../../auth/acl/acl.ts";
-import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../../auth/acl/explain.ts";
+import { bodyWithoutAcl, explain, explanationBody } from "../../../auth/acl/explain.ts";
 import type { UserSource } from "../../../auth/users/source.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../../../listeners/http/message.ts";
 
@@ -13,9 +13,9 @@ export function acl(
   if (user === null) {
     return textResponse(400, "write ?user=<name>, and &client_id=<id> if needed\n");
   }
-  if (inForce === undefined) return jsonResponse(200, EVERYTHING_ALLOWED_BODY);
+  const runTime = users?.isShadowed(user) ? undefined : users?.directory.get(user);
+  if (inForce === undefined) return jsonResponse(200, bodyWithoutAcl(runTime));
   const clientId = query.get("client_id") ?? undefined;
   const there = inForce.at(query.get("listener") ?? undefined);
-  const runTime = users?.isShadowed(user) ? undefined : users?.directory.get(user);
   return jsonResponse(200, explanationBody(explain(there, user, clientId, runTime)));
 }

@@ -6,7 +6,7 @@ import { scopesAllow, USERS } from "../../../auth/scopes.ts";
 import { LockedOutOnly, type UserChange, UserRefused } from "../../../auth/users/directory.ts";
 import type { UserSource } from "../../../auth/users/source.ts";
 import { LONGEST_PASSWORD_BYTES, MOST_ROLES } from "../../../passwords/user_fault.ts";
-import { ignoredRolesWarning, type StoredUser } from "../../../auth/users/user.ts";
+import type { StoredUser } from "../../../auth/users/user.ts";
 import {
   failureResponse,
   HttpError,
@@ -135,7 +135,6 @@ function rowOf(users: UserSource, user: StoredUser) {
     roles: user.roles,
     unknown_roles: users.directory.unknownRoles(user.roles),
     client_id: user.clientId ?? null,
-    ...users.ignoresRolesOf(user.name) && { warning: ignoredRolesWarning("this user") },
   };
 }
 
