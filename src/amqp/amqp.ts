@@ -121,7 +121,11 @@ export class Amqp {
         const isKnown = anonymous && password !== undefined &&
           this.hosts.users.get(user)?.(password);
         if (!isKnown) return outcome;
-        if (mayLogInFrom(user, peer)) return { ...outcome, user };
+        const lapsed = () =>
+          this.host.permissions.hasAclFile
+            ? "imported users cannot log in beside an ACL file"
+            : outcome.lapsed?.();
+        if (mayLogInFrom(user, peer)) return { ...outcome, user, lapsed };
         this.context.log.warn("the imported user guest logs in only from the loopback", {
           address: peer,
           hint: "the client goes on without a name; give it a user of its own",

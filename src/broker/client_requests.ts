@@ -63,6 +63,8 @@ export class ClientRequests {
     if (claim === ORIGINAL_IS_ALIVE) {
       this.parts.peers.gateways.refusedCopy(this.parts.sessions.get(request.clientId));
     }
+    // A reload may have brought the first ACL file while the claim waited.
+    if ("session" in claim) this.parts.withdrawals.limit(claim.session);
     return claim;
   }
 

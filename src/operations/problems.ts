@@ -134,7 +134,7 @@ export class ProblemList {
   }
 
   *#ofMissingRules(now: number): Iterable<Problem | Doubt> {
-    if (this.configuration.mqtt.aclFile === undefined) return;
+    if (this.broker.access.acl === undefined) return;
     const { channels, context: { counters: { missingRules } } } = this.broker;
     yield* missingRules.problems(now);
     yield* missingRules.doubts(channels, now - this.#startedAt);

@@ -64,10 +64,10 @@ Deno.test("a first password file closes AMQP too, and a reload opens nothing ear
   await using broker = await BrokerProcess.start(file({}, {}, true));
   using guest = await AmqpClient.connected(amqp);
 
-  // The ACL file needs a restart, so the anonymous clients that it would limit have to wait too.
+  // The ACL file has no roles for anonymous clients, so no part of this reload may apply.
   const limited = { password_file: "users", acl_file: "acl.yaml" };
   const opened = file(limited, { allow_anonymous: true }, true);
-  assert.match(await reloaded(broker, opened), /waits for a restart/);
+  assert.match(await reloaded(broker, opened), /nothing was reloaded/);
   using early = await WireClient.open(closed);
   await early.connect();
   await early.expectConnack(0x86);

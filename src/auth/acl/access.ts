@@ -151,7 +151,7 @@ export class AccessControl {
       : new LoginRules(rights, subject, byRoles, this.#channels, acl !== undefined);
   }
 
-  /** Returns false if the login may do everything, and no later change can alter that. */
+  /** Returns false if the login may do everything, which only a first ACL file can alter. */
   limits(login: Carried | undefined): boolean {
     return this.#acl !== undefined || login?.source !== undefined;
   }

@@ -4,6 +4,7 @@ import { inSlices, type Steps } from "../../platform/async/steps.ts";
 import type { StoredWill } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import { Reason } from "../refusals/reason.ts";
+import { SessionAccess } from "../session/access.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
@@ -56,8 +57,19 @@ export class Withdrawals {
     await this.#finish(ended);
   }
 
+  /** Puts a session that nothing limited under the first ACL file, which a reload has brought. */
+  limit(session: Session): void {
+    const { access, routes } = this.deps;
+    const { login } = session.lifetime;
+    // As at a start, a stored session that names no listener waits for its next CONNECT.
+    if (session.access !== undefined || !login?.listener || !access.limits(login)) return;
+    const { user, clientId } = session;
+    session.identify(user, new SessionAccess(access, routes, user, clientId, login));
+  }
+
   /** The ACL file may have been reloaded since the session was last checked. */
   connected(session: Session): void {
+    this.limit(session);
     this.sessions.registry.loggedIn(session);
     const ended = new WithdrawalCounts();
     this.#check(session, ended);

@@ -139,7 +139,7 @@ export class Services {
         (service) => features.bridges = service,
         () => this.#formerBridges,
       ),
-      (_now, next) => this.identities.reread(next),
+      (now, next) => this.identities.reread(now, next),
       ...amqp === undefined ? [] : [() => amqp.reread()],
       this.#presence.reload,
       this.#alerts.reload,
