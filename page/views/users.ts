@@ -333,8 +333,7 @@ const USERS: List<UserRow> = {
     words("roles", "Roles", { kind: "sentence", show: rolesOf }),
     words("client_id", "Client id", { show: (row) => row.client_id ?? "–" }),
   ],
-  facts: ({ name, state, warning }) => [
-    ["Warning", warning ?? ""],
+  facts: ({ name, state }) => [
     ["Note", state === "shadowed" ? "A password file has this name too, and is asked first." : ""],
     [
       "Connections",

@@ -28,7 +28,7 @@ export function refuseEarlyRights(
   for (const listener of listenersOfClients(next)) {
     if (written.has(admissionOf(listener))) continue;
     // The ACL file has no sections for AMQP listeners.
-    const name = next.amqp?.listeners.includes(listener) ? undefined : listener.name;
+    const name = next.amqp?.listeners.some((it) => it === listener) ? undefined : listener.name;
     const [was, is] = [before.at(name), after.at(name)];
     const gain = was !== before && is === after
       ? "its clients the roles of the other listeners"

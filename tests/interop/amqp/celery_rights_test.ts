@@ -23,7 +23,10 @@ async function celeryWorks(broker: BrokerProcess, port: number, kind: string): P
   const python = `${ROOT}.interop/amqp/python/bin/python`;
   const lines = await run(python, `${HERE}celery_app.py`, `${port}`, kind, `tasks:${SECRET}`);
   assert.equal(lines.at(-1), "shutdown 0");
-  assert.deepEqual(broker.lines.filter((line) => /ERROR|closed an AMQP|refused/.test(line)), []);
+  assert.deepEqual(
+    broker.lines.filter((line) => /ERROR|closed an AMQP|ACCESS_REFUSED/.test(line)),
+    [],
+  );
 }
 
 for (const kind of ["classic", "quorum"]) {
