@@ -8,7 +8,7 @@ import { serverOfFile } from "../postgresql/support/server.ts";
 import { cutLinks } from "./faults/cut_links.ts";
 import { daysPass } from "./faults/days.ts";
 import { fullDisk } from "./faults/full_disk.ts";
-import { toldMaxBytes } from "./faults/told_max_bytes.ts";
+import { alertIsRead, toldMaxBytes } from "./faults/told_max_bytes.ts";
 import { abandoned } from "./features/abandoned.ts";
 import { append } from "./features/append.ts";
 import { bridge } from "./features/bridge.ts";
@@ -26,9 +26,11 @@ const features = [
   ...[topics, retained, append, latest, queue, orders, ingest, bridge],
   ...[httpPublishes, webhooks, abandoned],
 ];
-// The full disk comes first, or it would take borrowed room after the alert's number has been read.
 // A session lasts for 30 days, and the abandoned one is away for 28.
-const faults = [fullDisk, toldMaxBytes, daysPass(4, 3), cutLinks, daysPass(10), daysPass(3, 2)];
+const faults = [
+  ...[toldMaxBytes, fullDisk, alertIsRead],
+  ...[daysPass(4, 3), cutLinks, daysPass(10), daysPass(3, 2)],
+];
 
 const server = await serverOfFile();
 

@@ -29,11 +29,18 @@ export const toldMaxBytes: Fault = {
     await run.traffic(60, 3_000);
     await run.traffic(40);
     await phone.next(60_000);
-    ledger.counted.set(SESSION_DROPS, await countedByAlert(run));
     ledger.atMaxBytes = false;
     await run.stop();
     run.set(KEY, undefined);
     await run.start();
+  },
+};
+
+/** Follows the faults that make the abandoned session lose messages, while their alert lasts. */
+export const alertIsRead: Fault = {
+  name: "the alert's number is read",
+  async strike(run) {
+    run.ledger.counted.set(SESSION_DROPS, await countedByAlert(run));
   },
 };
 
@@ -42,5 +49,6 @@ async function countedByAlert(run: Run): Promise<number> {
   const answer = await run.askOperations("/v1/operations/overview/status");
   const { text } = (await answer.json()).problems.find(({ kind }) => kind === "subscriber_loss");
   run.ledger.step(text);
-  return Number(/([\d,]+) messages? to full storage/.exec(text)![1].replaceAll(",", ""));
+  return text.matchAll(/([\d,]+) messages? to (?:full storage|a lack of disk space)/g)
+    .reduce((sum, [, count]) => sum + Number(count.replaceAll(",", "")), 0);
 }
