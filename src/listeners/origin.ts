@@ -1,7 +1,26 @@
+import { isIP } from "node:net";
+
 export interface OriginRules {
   readonly sameOrigin: boolean;
   /** If this is empty and `sameOrigin` is false, the origin is not checked. */
   readonly allowedOrigins: readonly string[];
+  /** The listener's own port, if it admits anonymous clients and has no TLS to prove its name. */
+  readonly unguardedPort?: number;
+}
+
+/**
+ * Returns true for a browser whose page claims to come from the listener itself, under a host name.
+ * The listener serves no pages, so a website has pointed its name at this machine (DNS rebinding).
+ * Paho sends such an origin too, but only browsers call themselves Mozilla, and no page can hide that.
+ */
+export function isReboundPage(origin: string, userAgent: string, rules: OriginRules): boolean {
+  const url = URL.parse(origin);
+  if (url?.protocol !== "http:" || !rules.sameOrigin || !userAgent.startsWith("Mozilla/")) {
+    return false;
+  }
+  return Number(url.port || 80) === rules.unguardedPort && url.hostname !== "localhost" &&
+    isIP(url.hostname.replace(/^\[(.*)\]$/, "$1")) === 0 &&
+    !rules.allowedOrigins.some((allowed) => serializedOrigin(allowed) === url.origin);
 }
 
 /**

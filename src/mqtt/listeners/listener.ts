@@ -1,5 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { MqttListenerConfiguration } from "../../config/configuration.ts";
+import type {
+  MqttListenerConfiguration,
+  WsListenerConfiguration,
+} from "../../config/configuration.ts";
 import { type Admission, ConnectRate } from "../../listeners/admission.ts";
 import { drain } from "../../listeners/drain.ts";
 import type { AcceptedSocket, Layer } from "../../listeners/layers.ts";
@@ -28,7 +31,7 @@ export class MqttListener {
     this.socket = new Listener(configuration);
     const layers = [...this.socket.layers];
     if (configuration.kind === "ws") {
-      this.#origins = configuration;
+      this.#origins = originRulesOf(configuration);
       layers.push(webSocketLayer(() => this.#origins!));
     }
     this.#layers = layers;
@@ -81,7 +84,9 @@ export class MqttListener {
       expires: certificates.expires,
       apply: () => {
         certificates.apply();
-        if (this.configuration.kind === "ws" && now?.kind === "ws") this.#origins = now;
+        if (this.configuration.kind === "ws" && now?.kind === "ws") {
+          this.#origins = originRulesOf(now);
+        }
       },
     };
   }
@@ -124,3 +129,9 @@ export class MqttListener {
 
 /** Checks no password. A client that no certificate or PROXY header names is anonymous. */
 const onlyProved: Identify = ({ proved }) => Promise.resolve({ user: proved ?? "" });
+
+function originRulesOf(listener: WsListenerConfiguration): OriginRules {
+  const { sameOrigin, allowedOrigins, allowAnonymous, tls, address } = listener;
+  const unguardedPort = allowAnonymous && tls === undefined ? address.port : undefined;
+  return { sameOrigin, allowedOrigins, unguardedPort };
+}

@@ -1,6 +1,11 @@
 import { createHash } from "node:crypto";
 import type { ByteLink } from "../../listeners/byte_link.ts";
-import { originAllowed, type OriginRules, passesWithOwnHost } from "../../listeners/origin.ts";
+import {
+  isReboundPage,
+  originAllowed,
+  type OriginRules,
+  passesWithOwnHost,
+} from "../../listeners/origin.ts";
 import {
   type BadRequest,
   headEnd,
@@ -112,6 +117,11 @@ function judge(
       "pages of this origin may not connect; same_origin and allowed_origins of the listener say which may";
     const remedy = origin && passesWithOwnHost(origin, rules) ? KEEP_HOST : undefined;
     return { ...refused({ status: 403, reason }), origin: origins!.join(", "), host, remedy };
+  }
+  if (origin && isReboundPage(origin, single(head, "user-agent") ?? "", rules)) {
+    const reason = "a page under this host name may be a foreign website's";
+    const remedy = "list the origin in allowed_origins if it is yours";
+    return { ...refused({ status: 403, reason }), origin, host, remedy };
   }
   // Subprotocol names are case-sensitive, so `listed` cannot be used here.
   const offered = (head.fields.get("sec-websocket-protocol") ?? []).flatMap((value) =>

@@ -262,3 +262,20 @@ Deno.test("spoiled requests are answered or waited for, never with an error", as
     assert.ok([0, 101, 400, 403, 405, 426, 505].includes(answered), `${answered}`);
   }
 });
+
+Deno.test("a website that points its name at an anonymous listener is refused, and Paho is not", async () => {
+  const rules = { sameOrigin: true, allowedOrigins: [], unguardedPort: 8083 };
+  const status = async (host: string, more = {}, agent: string | null = "Mozilla/5.0") => {
+    const fields = { Host: host, Origin: `http://${host}`, "User-Agent": agent ?? undefined };
+    return (await answer(request(fields), { rules: { ...rules, ...more } })).status;
+  };
+  assert.equal(await status("site.example:8083"), 403);
+  assert.equal(await status("site.example:8083", {}, null), 101);
+  assert.equal(await status("site.example:8083", { unguardedPort: undefined }), 101);
+  const allowedOrigins = ["http://site.example:8083"];
+  assert.equal(await status("site.example:8083", { allowedOrigins }), 101);
+  // A page on another port came through a proxy.
+  for (const host of ["site.example", "localhost:8083", "192.0.2.7:8083", "[::1]:8083"]) {
+    assert.equal(await status(host), 101, host);
+  }
+});
