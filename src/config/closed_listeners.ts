@@ -23,21 +23,29 @@ export function admitsNobody(listener: MqttListenerConfiguration): boolean {
     (listener.tls?.clientCaFile === undefined || listener.ignoresProvedName === true);
 }
 
+export function isAmqp({ path }: Pick<MqttListenerConfiguration, "path">): boolean {
+  return path.startsWith("broker.amqp.");
+}
+
 /** Whoever starts without a file, or in a container, is given variables instead of keys. */
+export function usesVariables({ file }: Configuration, variables: Variables): boolean {
+  return file === NO_FILE || variables.SAGUIN_BIND !== undefined;
+}
+
 export function closedListeners(
   configuration: Configuration,
   variables: Variables,
 ): ClosedListener[] {
-  const usesVariables = configuration.file === NO_FILE || variables.SAGUIN_BIND !== undefined;
   return listenersOfClients(configuration).flatMap((listener) => {
     if (listener.kind === "unix" || !admitsNobody(listener)) return [];
     const { path, address: { text: address } } = listener;
-    const service = path.startsWith("broker.amqp.") ? "AMQP__LISTEN__TCP" : "MQTT";
+    const service = isAmqp(listener) ? "AMQP__LISTEN__TCP" : "MQTT";
     // A variable cannot name one listener of a list.
-    const cures = usesVariables && (service === "MQTT" || !path.endsWith("]"))
-      ? "set SAGUIN_USER and SAGUIN_PASSWORD, or admit everybody with " +
-        `SAGUIN_BROKER__${service}__ALLOW_ANONYMOUS=true`
-      : `write broker.mqtt.password_file, or admit everybody with allow_anonymous: true in ${path}`;
+    const cures =
+      usesVariables(configuration, variables) && (service === "MQTT" || !path.endsWith("]"))
+        ? "set SAGUIN_USER and SAGUIN_PASSWORD, or admit everybody with " +
+          `SAGUIN_BROKER__${service}__ALLOW_ANONYMOUS=true`
+        : `write broker.mqtt.password_file, or admit everybody with allow_anonymous: true in ${path}`;
     const text = `${path} (${address}) admits nobody, because other machines can reach it and it ` +
       `has no logins; ${cures}`;
     return [{ path, address, cures, text }];

@@ -1,0 +1,63 @@
+import type { Acl } from "../../auth/acl/acl.ts";
+import type { UserEntry } from "../../auth/acl/file/document.ts";
+import { isAmqp, listenersOfClients, usesVariables } from "../../config/closed_listeners.ts";
+import type { Configuration, MqttListenerConfiguration } from "../../config/configuration.ts";
+import type { UpgradeNote, UpgradeSite } from "./note.ts";
+
+/** 0.9.0 admitted everybody at an MQTT listener without logins. It refused to start any other. */
+export function* anonymousListenerNotes(
+  { configuration, settings, credentials: { acl } }: UpgradeSite,
+): Iterable<UpgradeNote> {
+  for (const listener of configuration.mqtt.listeners) {
+    if (listener.kind === "unix" || !listener.lacksConsent) continue;
+    const rights = acl?.at(listener.name);
+    if (rights && rights.document.anonymous === undefined && !entryOfAll(rights)) continue;
+    const { path, address } = listener;
+    yield {
+      loss: `Clients without a login can no longer connect to ${path} (${address.text})`,
+      ...usesVariables(configuration, settings.overrides.variables)
+        ? { how: "set", line: "SAGUIN_BROKER__MQTT__ALLOW_ANONYMOUS=true" }
+        : { how: `add to ${path} in ${configuration.file}`, line: "allow_anonymous: true" },
+    };
+  }
+}
+
+/** 0.9.0 gave clients without a name the entry `*`, unless the ACL file had `anonymous`. */
+export function* anonymousRoleNotes(
+  { configuration, credentials: { acl } }: UpgradeSite,
+): Iterable<UpgradeNote> {
+  if (acl === undefined) return;
+  const byAssignments = Map.groupBy(
+    listenersOfClients(configuration).filter((it) => admittedNameless(it, configuration)),
+    (listener) => acl.at(isAmqp(listener) ? undefined : listener.name),
+  );
+  for (const [rights, listeners] of byAssignments) {
+    const entry = entryOfAll(rights);
+    if (rights.document.anonymous !== undefined || entry === undefined) continue;
+    const { clientIds, limits, pattern } = entry;
+    const roles = JSON.stringify(entry.roles.map(({ name }) => name));
+    const where = rights === acl ? "the top level" : `listeners.${listeners[0].name}`;
+    yield {
+      loss: `Clients without a name at ${listeners.map(({ path }) => path).join(" and ")} ` +
+        `no longer get the roles of "${pattern.text}"`,
+      how: `add to ${where} of ${acl.document.file}` +
+        (limits === undefined ? "" : `, with the limits of "${pattern.text}" beside the roles`),
+      line: clientIds === undefined && limits === undefined
+        ? `anonymous: ${roles}`
+        : `anonymous: {roles: ${roles}${
+          clientIds ? `, client_ids: ${JSON.stringify(clientIds)}` : ""
+        }}`,
+    };
+  }
+}
+
+function entryOfAll({ document }: Acl): UserEntry | undefined {
+  return document.entries.find(({ pattern, roles }) => pattern.matches("") && roles.length > 0);
+}
+
+function admittedNameless(listener: MqttListenerConfiguration, { auth }: Configuration): boolean {
+  const needsName = listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
+    !listener.ignoresProvedName;
+  const asksEmqx = listener.loginSources?.includes("http") && auth?.http?.dialect === "emqx";
+  return !needsName && Boolean(listener.allowAnonymous || listener.lacksConsent || asksEmqx);
+}
