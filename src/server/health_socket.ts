@@ -8,6 +8,7 @@
 import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";
 import type { Configuration } from "../config/configuration.ts";
+import { NO_FILE } from "../config/defaults/overrides.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
 import { fromStartFolder } from "../platform/start_folder.ts";
 
@@ -17,7 +18,7 @@ export function healthSocketName(configuration: Configuration): string | undefin
   const mayLackPage = operations === undefined ? standby : operations.givesWay;
   if (Deno.build.os !== "linux" || !mayLackPage) return undefined;
   const addresses = mqtt.listeners.map((it) => it.kind === "unix" ? it.socket : it.address.text);
-  const path = resolve(fromStartFolder(file));
+  const path = file === NO_FILE ? "" : resolve(fromStartFolder(file));
   const hash = createHash("sha256").update(JSON.stringify([path, addresses]));
   return `\0saguin-health-${hash.digest("hex").slice(0, 32)}`;
 }
