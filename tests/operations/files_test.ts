@@ -148,7 +148,7 @@ Deno.test("config: sections compose, an unused one is empty, an unknown one list
   if ("findings" in least) assert.fail(least.findings);
   assert.equal(
     text(new ConfigRoute(least.settings).answer(new URLSearchParams("section=listeners"))),
-    '{"listeners":{"tcp":{"address":":1883"}}}',
+    '{"listeners":{"tcp":{"address":"127.0.0.1:1883"}}}',
   );
 });
 

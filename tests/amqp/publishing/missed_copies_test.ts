@@ -17,11 +17,11 @@ function grant({ house }: AmqpHouse, ...removed: string[]): void {
     verbs: string,
   ) => `[{broker: amqp, allow: [connect]}, {amqp: "*", allow: [configure, write, read]},
       {topic: "#", allow: [${verbs}]}, {channel: events, allow: [${verbs}]}]`;
-  const users = Object.entries({ dash: "reader", plant: "writer", setup: "writer", "*": "writer" })
+  const users = Object.entries({ dash: "reader", plant: "writer", setup: "writer" })
     .map(([user, role]) => `"${user}": [${removed.includes(user) ? "gone" : role}]`);
   house.broker.access.replace(acl(
     `roles: {reader: ${role("read")}, writer: ${role("read, write")},
-      gone: [{topic: nothing, allow: [read]}]}\nusers: {${users}}`,
+      gone: [{topic: nothing, allow: [read]}]}\nusers: {${users}}\nanonymous: [writer]`,
     house.configuration,
   ));
 }

@@ -142,10 +142,3 @@ Deno.test("no link in a folder is followed, and no private file outside it is co
   it.write("saguin.yaml", "broker: {mqtt: {password_file: ../away}}");
   assert.match(await it.refusal(), /away is outside/);
 });
-
-Deno.test("a move that would open MQTT to other machines is refused", async () => {
-  using it = await initFolder(`broker:
-  id: mine
-  storage: {default: disk, default_retention_period: 1d, default_retention_bytes: none, providers: {disk: {type: sqlite}}}`);
-  assert.match(await it.refusal(), /would change the default of broker.mqtt.listen/);
-});
