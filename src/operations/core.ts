@@ -22,6 +22,7 @@ export interface OperationsCore {
   readonly channelSettings: ReadonlyMap<string, ChannelConfiguration>;
   readonly former: FormerChannels;
   readonly deletions: DelayedDeletions;
+  readonly retention: { readonly firstSweep: Promise<void> };
   readonly providers: ReadonlyMap<string, Provider>;
   readonly retained: LatestStore;
   readonly publisher: Publisher;
@@ -32,5 +33,6 @@ export interface OperationsCore {
   readonly presence: Presence | undefined;
   readonly willsWaiting: number;
   hangUp(clientId: string): boolean;
+  deleteSettledBroadcasts(): Promise<void>;
   publishTurn(): Promise<void>;
 }

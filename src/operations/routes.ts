@@ -1,18 +1,25 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Credentials } from "../auth/credentials.ts";
+import { USERS } from "../auth/scopes.ts";
 import type { UserSource } from "../auth/users/source.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import type { EditsStore } from "../config/edits/change.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { percentDecoded } from "../platform/text/decoding.ts";
+import { wipeProviders } from "../storage/contract/wiping.ts";
 import { seesBridgeTopics } from "./access.ts";
 import { Actions } from "./actions.ts";
 import type { AlertRoutes } from "./alerts/routes.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
 import type { DevicesRoute } from "./devices/devices_route.ts";
 import { health } from "./health.ts";
-import { type HttpResponse, jsonResponse, textResponse } from "../listeners/http/message.ts";
+import {
+  type HttpRequest,
+  type HttpResponse,
+  jsonResponse,
+  textResponse,
+} from "../listeners/http/message.ts";
 import type { Family } from "../platform/exposition.ts";
 import { Scrapes } from "./metrics/scrape.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
@@ -123,6 +130,16 @@ export function routesOf(
       listener.kind === "tcp" && credentials().amqpListeners.get(listener.name)!.allowAnonymous &&
       !listener.tls?.requireCertificate
     );
+  const wiping = ([path, route]: readonly [string, HttpRoute]): [string, HttpRoute] => [path, {
+    ...route,
+    async answer(call) {
+      const response = await route.answer(call);
+      if (response.status < 300 && deletesData(call.request)) {
+        await wipeProviders(broker.providers.values());
+      }
+      return response;
+    },
+  }];
   return new Map<string, HttpRoute>([
     ["/", {
       methods: ["GET", "HEAD"],
@@ -137,7 +154,7 @@ export function routesOf(
         health(turn, clock, clockwork),
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
-    ...deps.api ? [["/api/{rest}", apiRoute(deps.api, actions, clock, unguarded)] as const] : [],
+    ...deps.api ? [wiping(["/api/{rest}", apiRoute(deps.api, actions, clock, unguarded)])] : [],
     listing("acl", ({ request: { query } }) => acl(credentials().acl, query, deps.users?.source)),
     listing(
       "alerts",
@@ -204,8 +221,13 @@ export function routesOf(
       [name, answer],
     ) => listing(name, answer)),
     ...actionRoutes(dashboard, actions),
-    ...deps.users?.routes(actions) ?? [],
+    ...deps.users?.routes(actions).map(wiping) ?? [],
   ]);
+}
+
+/** It knows only the routes below `/api` and those of users. */
+function deletesData({ method, path }: HttpRequest): boolean {
+  return method === "DELETE" ? !path.startsWith("/api/connections/") : path === `${USERS}/remove`;
 }
 
 function listing(name: string, answer: HttpRoute["answer"]): [path: string, route: HttpRoute] {

@@ -13,6 +13,8 @@ export class Retention {
   #swept: Configuration;
   #sweeps: Sweeps;
   #isSweeping = false;
+  /** Settles when the first sweep with the limits of the last `apply` is over. */
+  firstSweep: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly deps: SweptParts,
@@ -42,7 +44,7 @@ export class Retention {
     }
     this.#sweeps.stop();
     this.#sweeps = new Sweeps(this.deps, next, this.#isSweeping ? this.#sweeps : undefined);
-    if (this.#isSweeping) void this.#sweeps.start();
+    if (this.#isSweeping) this.firstSweep = this.#sweeps.start();
   }
 
   start(): Promise<void> {

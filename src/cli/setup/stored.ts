@@ -5,7 +5,7 @@ import { SqliteStoredData } from "../../storage/sqlite/stored_data.ts";
 
 /** A start, mkfs or a `--from` that was cut off makes these files. Any other file counts as data. */
 const OWN_FILE =
-  /^(saguin\.db(-wal|-shm|\.lock.*|\.disk-reserve)?|lost\+found|\.checked-copy|failed-move-\w+)$/;
+  /^(saguin\.db(-wal|-shm|\.lock.*|\.disk-reserve|\.wipe-due)?|lost\+found|\.checked-copy|failed-move-\w+)$/;
 
 /** @throws if the database in the folder cannot be read */
 export async function holdsData(folder: string): Promise<boolean> {

@@ -63,6 +63,9 @@ export class IngestRetention {
   }
 
   /** The first run can take minutes if the retention period was shortened. */
+  /** Settles when the sweep that `takeOver` has begun is over. */
+  firstSweep: Promise<void> = Promise.resolve();
+
   start(): void {
     this.#dueAt = Infinity;
     if (this.#swept.length > 0) void this.#begin(this.#swept);
@@ -77,7 +80,7 @@ export class IngestRetention {
       unswept.has(table) || !isDeepStrictEqual(this.tables[table], earlier.tables[table])
     );
     this.#dueAt = earlier.#dueAt;
-    if (this.#swept.length > 0) void this.#begin(changed);
+    if (this.#swept.length > 0) this.firstSweep = this.#begin(changed);
   }
 
   stop(): void {

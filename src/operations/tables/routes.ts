@@ -16,6 +16,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
+import { wipeProviders } from "../../storage/contract/wiping.ts";
 import type { RowChoice } from "../../storage/contract/ingest.ts";
 import type { Actions } from "../actions.ts";
 import {
@@ -245,7 +246,7 @@ export class TableRoutes {
       const flushed = work.then(async (outcome) => {
         await flushProviders(this.broker.providers.values());
         return outcome;
-      });
+      }).finally(() => wipeProviders(this.broker.providers.values()));
       flushed.then(({ kept: spans = [], skipped = [], ...counted }) => {
         for (const counts of this.tablesNow()?.tables ?? []) counts.forgetExamples();
         const kept = spans.length > 0 ? spans.slice(0, MOST_LISTED) : undefined;

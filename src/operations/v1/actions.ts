@@ -3,6 +3,7 @@ import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../listeners/request_head.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
+import { wipeProviders } from "../../storage/contract/wiping.ts";
 import { clientOfReader, groupOfReader, isBridgeReader } from "../../storage/sessions/readers.ts";
 import { forgetStream } from "../../storage/notes/sent_streams.ts";
 import type { Caller } from "../access.ts";
@@ -50,6 +51,20 @@ const NEED_NO_FLUSH: ReadonlySet<string> = new Set<ActionName>([
   "publish",
 ]);
 
+/** What these delete is also wiped from the files. */
+const DELETING: ReadonlySet<string> = new Set<ActionName>([
+  "delete-retained",
+  "drop-channel",
+  "delete-now",
+  "drop-bridge",
+  "forget-session",
+  "forget-reader",
+  "purge-jobs",
+  "purge-dead-letters",
+  "purge-amqp",
+  "skip-parked",
+]);
+
 type Body = Readonly<Record<string, unknown>>;
 
 interface Action {
@@ -80,6 +95,9 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
         } catch (error) {
           return failureResponse(error, { done });
         } finally {
+          if (done > 0 && DELETING.has(name)) {
+            await wipeProviders(dashboard.deps.broker.providers.values());
+          }
           logged.done = done;
           dashboard.changed();
         }
@@ -238,7 +256,12 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
         done(1);
       },
     },
-    "delete-now": onOne("delayed deletion", ["subject"], (it) => broker.deletions.deleteNow(it)),
+    "delete-now": onOne("delayed deletion", ["subject"], async (subject) => {
+      if (!await broker.deletions.deleteNow(subject)) return false;
+      // The wipe must follow the sweeps that do the deleting.
+      await Promise.all([broker.retention.firstSweep, deps.ingest?.()?.firstSweep]);
+      return true;
+    }),
     "drop-bridge": onOne("former bridge", ["bridge"], async (name) => {
       const outcome = await deps.formerBridges?.drop(name);
       if (outcome !== "configured") return outcome === "dropped";
@@ -250,6 +273,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], async (id) => {
       const hadSession = await forgetSession(broker.sessions, id);
+      await broker.deleteSettledBroadcasts();
       const wasGateway = await broker.peers.gateways.forget(id);
       return broker.presence?.forget(id) || hadSession || wasGateway;
     }),

@@ -134,5 +134,6 @@ export class RemovedTables {
     await forgetTableNotes(this.provider, name, found.rollups);
     await forget?.(name);
     await flushProviders([this.provider]);
+    await this.provider.wipeDeleted?.();
   }
 }

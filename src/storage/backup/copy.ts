@@ -27,6 +27,8 @@ import { copiedBytesOf, type UsedPages, usedPagesOf } from "./free_pages.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 import { repeatingAfterPause } from "../damage/files/second_read.ts";
 import { leftBesideHoles, spaceCheck } from "./room.ts";
+import { BrokenFreeList, wipeClosedFile } from "../sqlite/wiping/file_remains.ts";
+import { WIPE_DUE } from "../sqlite/wiping/wipe_scheduler.ts";
 import { openDatabase } from "../sqlite/file/open_database.ts";
 
 /** On NFS and SMB, a lock on the copy itself would exclude SQLite's own locks. */
@@ -86,7 +88,9 @@ export async function backUp(
   }
   const real = Deno.realPathSync(source);
   const wanted = `${Deno.realPathSync(dirname(target))}/${target.split("/").at(-1)}`;
-  if ([...BESIDE_DATABASE, ".lock", ".disk-reserve"].some((side) => real + side === wanted)) {
+  if (
+    [...BESIDE_DATABASE, ".lock", ".disk-reserve", WIPE_DUE].some((side) => real + side === wanted)
+  ) {
     throw refusal(`the broker needs the name ${target} for itself; name another file`);
   }
   const install = (partial: string) => {
@@ -119,6 +123,7 @@ export async function copyChecked(
     await write(partial);
     progress.checking("the copy");
     leaveWalMode(partial);
+    wipe(partial);
     const counts = check(source, partial, progress, kind);
     removeStopNumbers(partial);
     file.syncSync();
@@ -204,6 +209,16 @@ function beginReading(
 function leaveWalMode(path: string): void {
   using database = openDatabase(path);
   pragma(database, "journal_mode=DELETE");
+}
+
+/** The broker may not have wiped the source yet. The check follows, so it covers the wipe too. */
+function wipe(partial: string): void {
+  try {
+    wipeClosedFile(partial);
+  } catch (error) {
+    // The check has better words for it.
+    if (!(error instanceof BrokenFreeList)) throw error;
+  }
 }
 
 /** By the time that a copy is used, a broker may have run on its source. */

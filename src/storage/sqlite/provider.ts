@@ -43,6 +43,8 @@ import { ChecksumFailures } from "./loop/failed_checksums.ts";
 import { EmptyStartFile } from "../backup/empty_start.ts";
 import { lacksDatabase } from "../damage/files/log_file.ts";
 import { firstLook } from "../damage/files/first_look.ts";
+import { WipeScheduler } from "./wiping/wipe_scheduler.ts";
+import type { WipeProgress } from "./wiping/wiper.ts";
 import { diskFailure, DiskGone } from "../damage/files/disk.ts";
 
 /**
@@ -107,6 +109,7 @@ interface OpenSqlite extends OpenDatabase {
   readonly watch: FileWatch;
   readonly spaceWatch: SpaceWatch;
   readonly checkpoints: CheckpointScheduler;
+  readonly wipes: WipeScheduler;
   /**
    * The reader threads for queries on ingest tables. They are separate from the other reader
    * threads, so that message delivery never waits for a dashboard's query.
@@ -288,6 +291,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       this.repairedProgress(opened.repairedProgress);
       warnOfHardLink(filePath, name, this.options.log);
       this.foundUnclaimed(opened.unclaimed);
+      this.deps.wipes.start();
     } catch (error) {
       this.#threads.terminate();
       throw error;
@@ -318,6 +322,25 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
 
   async flush(): Promise<void> {
     await this.opened().flusher.all();
+  }
+
+  wipeDeleted(): Promise<void> {
+    return this.opened().wipes.request();
+  }
+
+  async #takeWipeStep(writes: boolean): Promise<WipeProgress> {
+    const { writer, reads, queryPool, flusher } = this.opened();
+    // What looks unused in a damaged file may be data that a salvage needs.
+    if (this.damaged) throw new Error("the database is damaged");
+    const paused = writes ? [reads, queryPool] : [];
+    for (const pool of paused) pool.pause();
+    try {
+      return await this.#threads.ask(writer, { ask: "wipe" }) as WipeProgress;
+    } finally {
+      for (const pool of paused) pool.resume();
+      // The checkpoint has ended with a commit that takes its mark back.
+      if (writes) flusher.committed(true);
+    }
   }
 
   /** The checkpoint also keeps the writes if the log is lost. A reader of the file can prevent it. */
@@ -476,7 +499,16 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       ? undefined
       : new SqliteIngest(tables, writes, queryPool, options.clock);
     const kept = makeStores(deps, states, opened, ingest, options);
-    return { lock, writer, flusher, watch, spaceWatch, checkpoints, queryPool, ...kept };
+    const wipes = new WipeScheduler({
+      provider,
+      filePath,
+      clock: options.clock,
+      timers,
+      log,
+      fileBytes: () => this.#pages * this.#pageSize,
+      step: (writes) => this.#takeWipeStep(writes),
+    });
+    return { lock, writer, flusher, watch, spaceWatch, checkpoints, wipes, queryPool, ...kept };
   }
 
   /**
@@ -576,6 +608,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     open.spaceWatch.close();
     await open.restamping.close();
     await open.writes.drain(closed);
+    await open.wipes.close();
     open.checkpoints.close();
     await open.reads.drain(closed);
     await open.queryPool.drain(closed);

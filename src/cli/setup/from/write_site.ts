@@ -31,6 +31,7 @@ const STORE_SUFFIXES = [
   "",
   EMPTY_START,
   ".disk-reserve",
+  ".wipe-due",
 ];
 
 export interface ServiceAccount {

@@ -70,6 +70,11 @@ interface MeasureDisk {
   readonly ask: "measureDisk";
 }
 
+/** One step of `Wiper`. */
+interface Wipe {
+  readonly ask: "wipe";
+}
+
 interface Close {
   readonly ask: "close";
 }
@@ -102,6 +107,7 @@ export type WriterRequest =
   | ResetLog
   | MarkLog
   | MeasureDisk
+  | Wipe
   | Close;
 export type ReaderRequest = OpenReader | AddNames | ReadRequest | Close;
 export type CheckpointerRequest = OpenReader | Checkpoint | Close;

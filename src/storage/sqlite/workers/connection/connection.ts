@@ -121,6 +121,8 @@ export function openForWriting(filePath: string, pageSize = PAGE_SIZE): Database
     if (mode !== "wal") throw new Error(`this filesystem admits no write-ahead log (${mode})`);
     pragma(database, "synchronous=NORMAL");
     pragma(database, "foreign_keys=1");
+    // This clears deleted cells on pages that are written anyway, and leaves a wipe few pages to write.
+    pragma(database, "secure_delete=FAST");
     // Checkpoints are scheduled separately, so that no commit has to run one.
     pragma(database, "wal_autocheckpoint=0");
     pragma(database, `journal_size_limit=${LOG_KEPT_BYTES}`);

@@ -18,7 +18,7 @@ import {
   pragmaNumber,
   sizeOf,
 } from "../connection/connection.ts";
-import type { LogMark } from "./log_mark.ts";
+import type { CheckpointMode, LogMark } from "./log_mark.ts";
 import { ReserveFile } from "./reserve_file.ts";
 import type { SqliteTransactions } from "../writes/transactions.ts";
 import { repeatingFailedRead, reportDamage } from "../../errors/damage.ts";
@@ -381,11 +381,26 @@ export class DiskSpace {
     return sizeOf(this.filePath + "-wal") > 2 * this.#logKept;
   }
 
-  /** Returns false if a reader prevented the restart. */
-  #checkpoint(): boolean {
+  /**
+   * Copies the whole log into the database. Returns false if a reader prevented that.
+   * @param empties true to leave none of its old frames in the log's file
+   */
+  mergeLog(empties: boolean): boolean {
+    if (!empties) return this.#checkpoint();
+    const held = Math.min(sizeOf(this.filePath + "-wal"), LARGEST_RESERVE_BYTES);
+    return this.#checkpoint("TRUNCATE", this.#low ? Math.max(held, SMALLEST_LOG_BYTES) : 0);
+  }
+
+  /**
+   * Returns false if a reader prevented the restart. A restarted log keeps its blocks, which no other
+   * program can then take.
+   * @param claimed the bytes that a truncated log takes again at once
+   */
+  #checkpoint(
+    mode: CheckpointMode = this.#logIsOversized() ? "TRUNCATE" : "RESTART",
+    claimed = SMALLEST_LOG_BYTES,
+  ): boolean {
     const began = performance.now();
-    // A restarted log keeps its blocks, which no other program can then take.
-    const mode = this.#logIsOversized() ? "TRUNCATE" : "RESTART";
     const waits = began >= this.#waitAgainAt;
     pragma(this.database, `busy_timeout=${waits ? READER_WAIT_MS : 0}`);
     try {
@@ -405,7 +420,7 @@ export class DiskSpace {
     }
     this.#waitAgainAt = -Infinity;
     this.#logUsed = false;
-    if (mode === "TRUNCATE") this.#extendLog(SMALLEST_LOG_BYTES);
+    if (mode === "TRUNCATE") this.#extendLog(claimed);
     return true;
   }
 }

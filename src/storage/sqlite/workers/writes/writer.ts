@@ -62,6 +62,7 @@ import {
 } from "../../../database/writes/reserve.ts";
 import { summingNotes } from "../../checksums/notes.ts";
 import { errorText } from "../../../../platform/log/log.ts";
+import { Wiper } from "../../wiping/wiper.ts";
 import { Writes } from "./writes.ts";
 import {
   countersOf,
@@ -141,6 +142,7 @@ export class SqliteWriter {
   #publishWaits!: Int32Array;
   #logMark!: LogMark;
   #disk!: DiskSpace;
+  #wiper!: Wiper;
   #alertsShare!: AlertsShare;
   #sizes!: SizeMeter;
   #pageSize = 0;
@@ -167,6 +169,8 @@ export class SqliteWriter {
         return this.#attemptTwice(() => this.#resetLog());
       case "markLog":
         return this.#attempt(() => this.#markLog(request.begun));
+      case "wipe":
+        return this.#attempt(() => this.#wiper.step());
       case "measureDisk":
         return this.#attempt(() => this.#disk.adjust());
       case "addStores":
@@ -284,6 +288,7 @@ export class SqliteWriter {
       this.#logMark,
     );
     this.#disk.start(request.lowSpace === true);
+    this.#wiper = new Wiper(database, request.filePath, this.#disk);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#reads = new SqliteReads(database, request.stores.map((store) => store.channel));
     if (request.dropsIgnoredCommits) dropIgnoredCommits(database, request.filePath);
@@ -625,6 +630,7 @@ export class SqliteWriter {
       return this.#disk.withReserve(merge).busy === 0;
     } finally {
       this.#database.close();
+      this.#wiper.close();
     }
   }
 }
