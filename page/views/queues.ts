@@ -250,8 +250,7 @@ const DEAD_LETTERS: MessageKind = {
   },
   purge: {
     name: "purge-dead-letters",
-    consequence:
-      "This cannot be undone. No new subscriber gets a deleted dead letter, but a reader that is already owed it still does.",
+    consequence: "This cannot be undone. No reader gets a deleted dead letter.",
   },
 };
 

@@ -8,7 +8,8 @@ import type { Message, Offset } from "../storage/record.ts";
 
 interface Erasure {
   readonly filters: readonly string[];
-  /** The matching messages below this offset are gone. */
+  /** The matching messages from this offset on, and below `below`, are gone. */
+  readonly from: Offset;
   below: Offset;
 }
 
@@ -33,8 +34,9 @@ export class Erasures {
     store: AppendStore | LatestStore,
     filters: readonly string[],
     erase: (reached: (below: Offset) => void) => Promise<T>,
+    from: Offset = 0,
   ): Promise<T> {
-    const erasure = { filters, below: 0 };
+    const erasure = { filters, from, below: 0 };
     Erasures.from(store).own.push(erasure);
     try {
       return await erase((below) => erasure.below = below);
@@ -46,8 +48,8 @@ export class Erasures {
 
   has(topic: string, offset: Offset): boolean {
     for (let own: Erasure[] = this.own, later = this.#later;; later = later.#later) {
-      for (const { filters, below } of own) {
-        if (offset < below && matchesAny(filters, topic)) return true;
+      for (const { filters, from, below } of own) {
+        if (offset >= from && offset < below && matchesAny(filters, topic)) return true;
       }
       if (later === undefined) return false;
       own = later.own;

@@ -57,7 +57,7 @@ export async function assertFormerChannels(
   const { broker, port } = plant;
   const drop = (channel: string) => plant.act("drop-channel", { channel });
 
-  await t.step("a deleted dead letter reaches only the readers that were owed it", async () => {
+  await t.step("a deleted dead letter reaches no reader, whenever that began", async () => {
     await plant.failJobs(6);
     const purge = (id: number) => plant.act("purge-dead-letters", { queue: "welds", id });
     assert.deepEqual(await purge(2), [200, 1]);
@@ -79,7 +79,7 @@ export async function assertFormerChannels(
       await subscribed(reader, filter);
       for (const i of [1, 3, 6]) await taken(reader, `shop/__dlq/${i}`);
     }
-    for (const [id, owed] of [["late", [1, 3, 6]], ["auditor", [3, 4, 6]]] as const) {
+    for (const [id, owed] of [["late", [1, 3, 6]], ["auditor", [3, 6]]] as const) {
       using back = await kept(port, id);
       for (const i of owed) await taken(back, `shop/__dlq/${i}`);
     }

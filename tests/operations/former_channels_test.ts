@@ -71,7 +71,26 @@ Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a
   for (const n of [1, 3]) await taken(reader, `letters/${n}`);
 });
 
-Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purged dead letter", async () => {
+Deno.test("05 17.50 a bridge that has read a dead letter ahead does not send it after its purge", async () => {
+  await using peer = await BrokerProcess.start((place) =>
+    configurationText(place, { channels: "letters: {type: append}" })
+  );
+  using link = new BadLink(peer);
+  link.open = false;
+  await using plant = await OperatedPlant.open({
+    channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
+    more: `bridges: {up: {peer: "tcp://127.0.0.1:${link.port}", client_id: up, ` +
+      "topics: [{direction: out, filter: shop/__dlq/#, topic: letters/$#}]}}\n",
+  });
+  await plant.failJobs(3);
+  assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 2 }), [200, 1]);
+  link.open = true;
+  using reader = await WireClient.connected(peer.port);
+  await subscribed(reader, "letters/#");
+  for (const n of [1, 3]) await taken(reader, `letters/${n}`);
+});
+
+Deno.test("05 17.50 over HTTP, not even a reader with an earlier cursor gets a purged dead letter", async () => {
   const port = freePort();
   await using plant = await OperatedPlant.open({
     channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
@@ -93,12 +112,13 @@ Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purge
   assert.deepEqual((await read("from=0")).offsets, [1, 3]);
   const later = await read("from=0&limit=1");
   assert.deepEqual((await read(`from=${later.next}`)).offsets, [3]);
-  assert.deepEqual((await read(`from=${next}`)).offsets, [2, 3]);
+  assert.deepEqual((await read(`from=${next}`)).offsets, [3]);
+  assert.deepEqual((await read(`from=${next}-p3.1`)).offsets, [3], "a cursor of 0.9.0");
   await plant.failJobs(1);
   assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 4 }), [200, 1]);
   const between = await read("from=0&limit=1");
   assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 3 }), [200, 1]);
-  assert.ok((await read(`from=${between.next}`)).offsets.includes(3));
+  assert.deepEqual((await read(`from=${between.next}`)).offsets, []);
 });
 
 Deno.test("05 17.50 an erasure of the oldest dead letter leaves the floor where it is", async () => {

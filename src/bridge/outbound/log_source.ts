@@ -1,9 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import {
-  doneStretches,
-  type ReaderPosition,
-  withDoneRanges,
-} from "../../broker/channels/append/acknowledged.ts";
+import { type ReaderPosition } from "../../broker/channels/append/acknowledged.ts";
 import {
   AppendCursor,
   isTrimmed,
@@ -14,12 +10,7 @@ import { saveTo, StoredPosition } from "../../broker/channels/append/stored_posi
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
-import {
-  inRanges,
-  type OffsetRanges,
-  rangesOf,
-  subtract,
-} from "../../storage/logs/offset_ranges.ts";
+import { type OffsetRanges, rangesOf, subtract } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import { LogLosses } from "../losses/log_losses.ts";
@@ -49,8 +40,6 @@ export interface Readable {
   readonly provider: Provider;
   /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
-  /** The dead letters that were purged before now, and that a new rule does not get. */
-  readonly purged?: OffsetRanges;
   /** True if the rule was configured before this start, so that it should have a position. */
   readonly isOfKnownRule?: boolean;
   /** Set if the rule takes topics over from another at this start. That one had come this far. */
@@ -120,8 +109,6 @@ export class LogSource implements BridgeSource {
   /** The total payload bytes of the records that are read ahead or being sent. */
   #bytes = 0;
   #reading = false;
-  /** What was `purged` when the rule began. Its position stores these offsets as acknowledged. */
-  #hidden: OffsetRanges;
   /**
    * The last run of queued records that were removed. The label of the next record covers them, or the
    * peer would seem to have lost them after a restore.
@@ -136,20 +123,17 @@ export class LogSource implements BridgeSource {
   ) {
     const { reader, deps: { losses, context: { clock, drain } } } = rule;
     const filters = [rule.filter];
-    // A rule that has lost its position may have been owed them.
-    const purged = log.isOfKnownRule ? [] : log.purged ?? [];
-    this.#hidden = stored === undefined ? purged : doneStretches(stored);
     this.#cursor = new AppendCursor(
       log.channel,
       stored?.offset ?? log.start,
       () => filters,
       (position, floor) => {
         log.passed(position, floor);
-        this.losses.addUnread(log.causeOfTrimming(), subtract([[position, floor]], this.#hidden));
+        this.losses.addUnread(log.causeOfTrimming(), [[position, floor]]);
       },
       (start, end) => {
         log.passedGap(start, end);
-        this.losses.addUnread("damage", subtract([[start, end]], this.#hidden));
+        this.losses.addUnread("damage", [[start, end]]);
       },
     );
     this.#cursor.flushedOnly = !log.sendsUnflushed;
@@ -163,7 +147,7 @@ export class LogSource implements BridgeSource {
     this.#position = new StoredPosition({
       label: `${reader} on ${log.channel.store.channel}`,
       stored: stored ?? { offset: 0 },
-      current: () => withDoneRanges({ offset: this.position }, this.#hidden),
+      current: () => ({ offset: this.position }),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
       save: (position) =>
         this.held.storeWith(async () => {
@@ -219,7 +203,7 @@ export class LogSource implements BridgeSource {
     return {
       open: sending + this.#read.length + this.held.records,
       from: this.unread,
-      done: this.#hidden,
+      done: [],
     };
   }
 
@@ -251,7 +235,6 @@ export class LogSource implements BridgeSource {
       moving?.();
       const sentTo = this.held.all.reduce((to, held) => Math.min(to, held.offset), this.position);
       if (offset < sentTo) this.losses.settle([[offset, sentTo]]);
-      this.#hidden = [];
       this.#dropped = undefined;
       this.queuedTo = offset;
       this.lane.clear();
@@ -319,7 +302,7 @@ export class LogSource implements BridgeSource {
   }
 
   #keep({ offset, message: stored }: StoredRecord): void {
-    if (inRanges(this.#hidden, offset) || !this.stream.wants(stored.topic, offset)) return;
+    if (!this.stream.wants(stored.topic, offset)) return;
     const message = this.rule.takes(stored) ? this.rule.addressed(stored) : undefined;
     if (message === undefined) return;
     const pins = message.payload.buffer.byteLength > SHARED_BYTES;

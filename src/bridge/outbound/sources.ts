@@ -141,7 +141,6 @@ function readable(
     channel,
     provider: channel.provider,
     start,
-    purged: channel.purged,
     perishable: false,
     causeOfTrimming: () => channel.hasYielded ? "room" : "retention",
     passed: (position, floor) => {

@@ -82,10 +82,7 @@ export async function eraseRecords(log: ErasedLog, filter: string): Promise<Offs
         from = read.belowFloor ? read.floor : read.next;
         if (read.belowFloor || read.records.length === 0) continue;
         const offsets = read.records.map(({ offset }) => offset);
-        await store.erase(offsets);
-        reached(offsets.at(-1)! + 1);
-        log.tail?.clear();
-        readAhead.forget(store);
+        await eraseOffsets(log, offsets, reached);
         for (const offset of offsets) {
           if (erased.at(-1)?.[1] === offset) erased.at(-1)![1]++;
           else erased.push([offset, offset + 1]);
@@ -94,4 +91,29 @@ export async function eraseRecords(log: ErasedLog, filter: string): Promise<Offs
     });
   }
   return unite(erased, []);
+}
+
+/**
+ * Erases the records of a range of offsets, whatever their topics.
+ * @throws StorageFailure
+ */
+export function eraseRange(log: ErasedLog, [first, end]: OffsetRanges[number]): Promise<void> {
+  return Erasures.during(log.store, ["#"], async (reached) => {
+    for (let from = first; (from = Math.max(from, log.store.floor())) < end; await nextTurn()) {
+      const length = Math.min(RECORDS_A_WRITE, end - from);
+      await eraseOffsets(log, Array.from({ length }, (_, i) => from + i), reached);
+      from += length;
+    }
+  }, first);
+}
+
+async function eraseOffsets(
+  { store, tail }: ErasedLog,
+  offsets: readonly Offset[],
+  reached: (below: Offset) => void,
+): Promise<void> {
+  await store.erase(offsets);
+  reached(offsets.at(-1)! + 1);
+  tail?.clear();
+  readAhead.forget(store);
 }

@@ -253,10 +253,9 @@ export async function seekSession(
 ): Promise<void> {
   const reading = channel.consumer(session);
   if (reading !== undefined) return await reading.seekStored(offset, () => moved(offset));
-  const position = channel.positionAt(offset);
   await replacePosition(channel, {
     reader: sessionReader(session.clientId),
-    ...position,
+    offset,
     expiry: session.lifetime.expiry,
     lastSeen: clock.wall(),
   });
@@ -266,7 +265,7 @@ export async function seekSession(
   else {
     // Keep the position in a paused consumer, so that a CONNECT can check it against retention
     // without a read.
-    channel.join(session, position).pause(true);
+    channel.join(session, { offset }).pause(true);
     moved(offset);
   }
 }

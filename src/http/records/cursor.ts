@@ -7,7 +7,6 @@
 import { Buffer } from "node:buffer";
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { crc32 } from "node:zlib";
-import { type OffsetRanges, sizeOf, subtract } from "../../storage/logs/offset_ranges.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 
 export interface RecordCursor {
@@ -16,46 +15,22 @@ export interface RecordCursor {
   readonly checksum: number;
   /** Proves that this process made the cursor. Only readers that may not seek get one. */
   readonly signature?: string;
-  /**
-   * Set while dead letters lie ahead that were purged before the reader began, and that it does not
-   * get: the offset after the last of them, and their number. It is written as `-p<end>.<count>`.
-   */
-  readonly purged?: { readonly end: Offset; readonly count: number } | undefined;
 }
 
-const FORM = /^(\d{1,15})-([0-9a-f]{8})(?:-([0-9a-f]{16}))?(?:-p(\d{1,15})\.(\d{1,15}))?$/;
+/** A reader may have stored a cursor of release 0.9.0, whose ending `-p<end>.<count>` means nothing now. */
+const FORM = /^(\d{1,15})-([0-9a-f]{8})(?:-([0-9a-f]{16}))?(?:-p\d{1,15}\.\d{1,15})?$/;
 const KEY = randomBytes(32);
 
 export function readCursor(text: string): RecordCursor | undefined {
   const match = FORM.exec(text);
   if (match === null) return undefined;
-  const [, after, checksum, signature, end, count] = match;
-  const cursor = { after: Number(after), checksum: parseInt(checksum, 16), signature };
-  return end === undefined
-    ? cursor
-    : { ...cursor, purged: { end: Number(end), count: Number(count) } };
+  const [, after, checksum, signature] = match;
+  return { after: Number(after), checksum: parseInt(checksum, 16), signature };
 }
 
-export function cursorText({ after, checksum, signature, purged }: RecordCursor): string {
-  let text = `${after}-${checksum.toString(16).padStart(8, "0")}`;
-  if (signature !== undefined) text += `-${signature}`;
-  return purged === undefined ? text : `${text}-p${purged.end}.${purged.count}`;
-}
-
-/** Returns what a cursor behind the offset `after` says of the purged letters that its reader skips. */
-export function purgedAhead(hidden: OffsetRanges, after: Offset): RecordCursor["purged"] {
-  const end = hidden.at(-1)?.[1] ?? 0;
-  return end > after + 1 ? { end, count: sizeOf(subtract(hidden, [[0, after + 1]])) } : undefined;
-}
-
-/**
- * Returns the purged letters that the holder of a cursor skips. If their number has changed, the reader
- * was owed one of them. Nothing says which, so it then gets them all.
- */
-export function hiddenFrom({ after, purged }: RecordCursor, all: OffsetRanges): OffsetRanges {
-  if (purged === undefined) return [];
-  const hidden = subtract(all, [[0, after + 1], [purged.end, Infinity]]);
-  return sizeOf(hidden) === purged.count ? hidden : [];
+export function cursorText({ after, checksum, signature }: RecordCursor): string {
+  const text = `${after}-${checksum.toString(16).padStart(8, "0")}`;
+  return signature === undefined ? text : `${text}-${signature}`;
 }
 
 /**

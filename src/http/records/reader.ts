@@ -9,14 +9,11 @@ import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
 import { flushedEnd } from "../../storage/contract.ts";
-import { inRanges, type OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
   checksumOfReceived,
   checksumOfSkipped,
   cursorText,
-  hiddenFrom,
-  purgedAhead,
   type RecordCursor,
   signed,
 } from "./cursor.ts";
@@ -51,8 +48,6 @@ export class RecordReader {
   /** The newest cursor that is known. Skipped records may have left it behind. */
   #known: RecordCursor | undefined;
   readonly #log: AppendCursor;
-  /** The purged dead letters that it does not get. It was owed those that were purged after it began. */
-  readonly #hidden: OffsetRanges;
   /** The rest of the text of the record that is being taken. */
   #parts: Iterator<string> | undefined;
   #recordBytes = 0;
@@ -71,7 +66,6 @@ export class RecordReader {
     this.#atFloor = start.atFloor;
     this.#owedFrom = start.cursor === undefined ? channel.store.next() : start.offset;
     this.#known = start.cursor;
-    this.#hidden = start.cursor ? hiddenFrom(start.cursor, channel.purged) : channel.purged;
     const { store, tail } = channel;
     // A publisher may have its answer before the channel has told its subscribers of the record.
     // The store's end includes that record.
@@ -194,7 +188,7 @@ export class RecordReader {
     const known = this.#known!;
     const plain = { after: known.after, checksum: known.checksum };
     const cursor = this.rights.choosesStart ? plain : signed(this.channel.name, plain);
-    return cursorText({ ...cursor, purged: purgedAhead(this.#hidden, known.after) });
+    return cursorText(cursor);
   }
 
   /** Returns the cursor behind everything that was taken or skipped. */
@@ -212,8 +206,7 @@ export class RecordReader {
       const record = this.#peek();
       if (record === undefined) return undefined;
       const { offset, message } = record;
-      const isPurged = inRanges(this.#hidden, offset);
-      const verdict = isPurged ? "skip" : this.rights.judge(message.topic);
+      const verdict = this.rights.judge(message.topic);
       if (verdict === "skip") this.#moveTo(offset + 1);
       else if (verdict === "stop") this.#obstacle = Promise.resolve(this.#denied(offset));
       else if (verdict !== "send") {

@@ -5,7 +5,6 @@ import {
   fromMilliseconds,
   toMilliseconds,
 } from "../../../platform/time/clock.ts";
-import { inRanges, type OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
 import type { AppendChannel } from "./channel.ts";
 import type { AppendStore } from "../../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
@@ -37,8 +36,6 @@ export function receivedMs(message: Message): number {
 export class TopicRecords {
   private constructor(
     private readonly store: AppendStore,
-    /** These records are left out. */
-    private readonly purged: OffsetRanges,
     private readonly topic: string,
     private readonly range: TimeRange,
     readonly start: Offset,
@@ -50,7 +47,7 @@ export class TopicRecords {
    * @throws StorageFailure
    */
   static async open(
-    { store, purged }: Pick<AppendChannel, "store" | "purged">,
+    { store }: Pick<AppendChannel, "store">,
     topic: string,
     range: TimeRange,
   ) {
@@ -60,15 +57,15 @@ export class TopicRecords {
       return found ? offset : next;
     };
     const start = range.from === undefined ? store.floor() : await offsetAt(range.from);
-    if (range.to === undefined) return new TopicRecords(store, purged, topic, range, start, next);
+    if (range.to === undefined) return new TopicRecords(store, topic, range, start, next);
     // A bridge can deliver records of the range after the range has ended. The range therefore ends
     // at the topic's first record that has a later time.
     const after = { from: range.to, to: undefined };
-    const later = new TopicRecords(store, purged, topic, after, await offsetAt(range.to), next);
+    const later = new TopicRecords(store, topic, after, await offsetAt(range.to), next);
     for await (const [first] of later.pages()) {
-      if (first) return new TopicRecords(store, purged, topic, range, start, first.offset);
+      if (first) return new TopicRecords(store, topic, range, start, first.offset);
     }
-    return new TopicRecords(store, purged, topic, range, start, next);
+    return new TopicRecords(store, topic, range, start, next);
   }
 
   /**
@@ -86,7 +83,7 @@ export class TopicRecords {
         await setImmediate();
         yield read.records.slice(i, i + TURN_RECORDS).filter(({ offset, message }) => {
           const time = receivedMs(message);
-          return offset < end && time >= from && time < to && !inRanges(this.purged, offset);
+          return offset < end && time >= from && time < to;
         });
       }
     }

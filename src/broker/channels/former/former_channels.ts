@@ -143,7 +143,7 @@ export class FormerChannels {
     for (const [log, erased] of letters) {
       await home.addStores([{ channel: OPERATIONS_NOTES, kind: "latest" }]);
       const notes = new DeadLetterNotes(home, log);
-      await notes.write({ closed: unite(await notes.read("closed"), erased) }, [], true);
+      await notes.write(unite(await notes.read("closed"), erased), [], true);
     }
   }
 

@@ -74,7 +74,7 @@ export class ConsumerGroups {
     for (const channel of this.routes.touched(sharedInner(name)!)) {
       if (channel.kind !== "append") continue;
       if (this.#of(name).some((reader) => reader.channel === channel)) continue;
-      const position = channel.positionAt(fromNow ? channel.store.next() : channel.groupStart);
+      const position = { offset: fromNow ? channel.store.next() : channel.groupStart };
       await saveTo(channel.store, groupReader(name), this.context.clock)(position, "answering");
       this.#add(name, channel, position, channel.end);
     }

@@ -658,7 +658,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   async seek(offset: Offset, moved: () => void): Promise<void> {
     let sessions: Set<Session> | undefined;
     await this.position.seek({ offset }, () => {
-      const position = this.channel.positionAt(offset, this.#currentPosition());
+      const position = { offset };
       const owedFrom = owedAfterSeek(this.channel, this.owedFrom, this.#next);
       this.#seeks++;
       sessions = this.#handovers?.seek(offset) ?? new Set();

@@ -26,22 +26,29 @@ export class DeadLetterNotes {
     return [];
   }
 
+  /** @throws StorageFailure */
+  async remove(list: LetterList): Promise<void> {
+    const notes = new NoteStore(this.provider, KINDS[list]);
+    const found = await notes.find(`${list}/${this.log.channel}`);
+    if (found !== undefined) await notes.remove([found]);
+  }
+
   /**
-   * Stores the given lists and `jobs` in one transaction.
+   * Stores the list of handled letters and `jobs` in one transaction.
    * @param usesReserve true if a full database may use its reserved space
    * @throws StorageFailure
    */
   write(
-    lists: { readonly closed: OffsetRanges; readonly purged?: OffsetRanges | undefined },
-    jobs: readonly MessageRecordRow[] = [],
+    closed: OffsetRanges,
+    jobs: readonly MessageRecordRow[],
     usesReserve = false,
   ): Promise<void> {
-    const rows = (["closed", "purged"] as const).flatMap((list) => {
-      const notes = new NoteStore(this.provider, KINDS[list]);
-      const ranges = lists[list];
-      return ranges ? { ...notes.row(`${list}/${this.log.channel}`, ranges), usesReserve } : [];
-    });
-    const stored = storeRows(this.provider, [...jobs, ...rows]);
+    const row = new NoteStore(this.provider, KINDS.closed).row(
+      `closed/${this.log.channel}`,
+      closed,
+    );
+    const note = { ...row, usesReserve };
+    const stored = storeRows(this.provider, [...jobs, note]);
     this.provider.hurry?.();
     return stored;
   }

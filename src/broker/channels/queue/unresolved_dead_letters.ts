@@ -8,6 +8,7 @@ import type { BorrowedMessage, Message, Offset, StoredRecord } from "../../../st
 import { jobTopic } from "../../../topics/dead_letter.ts";
 import { EXPIRES_HEADER } from "../../session/delivery.ts";
 import type { AppendChannel } from "../append/channel.ts";
+import { eraseRange } from "../erasing.ts";
 import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
 import { type OffsetRanges, unite } from "../../../storage/logs/offset_ranges.ts";
 import { DeadLetterNotes } from "./dead_letter_notes.ts";
@@ -42,7 +43,7 @@ function renewed(job: Message, timestamp: Nanoseconds): Message {
  * Dead letters are stored in a log, and only the oldest record of a log can be deleted. The offsets
  * of handled dead letters are therefore kept in a separate stored list. A handled dead letter is
  * deleted once it is the oldest record and no subscriber needs it. Until then a purged one is
- * hidden from later readers. It is not emptied, because an HTTP reader may hold a cursor before it.
+ * an empty placeholder, which readers pass without reporting a loss.
  */
 export class UnresolvedDeadLetters {
   /** The dead letters that an operator has handled. */
@@ -62,7 +63,22 @@ export class UnresolvedDeadLetters {
   /** @throws StorageFailure */
   async load(): Promise<void> {
     this.#closed = await this.#notes.read("closed");
-    this.log.purged = await this.#notes.read("purged");
+    await this.#eraseHidden(await this.#notes.read("purged"));
+  }
+
+  /** Releases up to 0.9.0 only hid a purged letter. A start must go on if storage takes no write. */
+  async #eraseHidden(purged: OffsetRanges): Promise<void> {
+    if (purged.length === 0) return;
+    try {
+      for (const range of purged) await eraseRange(this.log, range);
+      await this.#notes.remove("purged");
+    } catch (error) {
+      if (!(error instanceof StorageFailure)) throw error;
+      this.log.provider.log.warn("cannot erase the dead letters that an earlier release purged", {
+        channel: this.log.name,
+        error: errorText(error),
+      });
+    }
   }
 
   /**
@@ -71,16 +87,18 @@ export class UnresolvedDeadLetters {
    * below it is refused.
    */
   closeErased(erased: OffsetRanges): Promise<void> {
-    return this.#changes.run(async () => {
-      if (erased.length === 0) return;
-      this.#closed = this.#stillStored(unite(this.#closed, erased));
-      await this.#notes.write({ closed: this.#closed }, [], true).catch((error) =>
-        this.log.provider.log.warn("cannot note which dead letters were erased", {
-          channel: this.log.name,
-          error: errorText(error),
-        })
-      );
-    });
+    return this.#changes.run(() => this.#closeErased(erased));
+  }
+
+  async #closeErased(erased: OffsetRanges): Promise<void> {
+    if (erased.length === 0) return;
+    this.#closed = this.#stillStored(unite(this.#closed, erased));
+    await this.#notes.write(this.#closed, [], true).catch((error) =>
+      this.log.provider.log.warn("cannot note which dead letters were erased", {
+        channel: this.log.name,
+        error: errorText(error),
+      })
+    );
   }
 
   /**
@@ -183,7 +201,7 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Discards dead letters by marking them as handled, and returns their number.
+   * Deletes dead letters, also for the readers that have not had them, and returns their number.
    * @param only the offset of one dead letter, or undefined for all dead letters
    * @throws StorageFailure
    */
@@ -194,9 +212,10 @@ export class UnresolvedDeadLetters {
       if (count === 0) return 0;
       // Delete records first, because a full provider has no space for the note.
       await this.#trim(this.#closing(range));
-      if (this.count(...range) === 0) return count;
-      const purged = this.#stillStored(unite(this.log.purged, [range]));
-      await this.#store(this.#closing(range), [], purged);
+      if (range[1] <= this.log.store.floor()) return count;
+      await eraseRange(this.log, range);
+      this.log.purged = this.#stillStored(unite(this.log.purged, [range]));
+      await this.#closeErased([range]);
       return count;
     });
   }
@@ -226,11 +245,9 @@ export class UnresolvedDeadLetters {
   async #store(
     closed: OffsetRanges,
     jobs: readonly MessageRecordRow[],
-    purged?: OffsetRanges,
   ): Promise<void> {
-    await this.#notes.write({ closed, purged }, jobs);
+    await this.#notes.write(closed, jobs);
     this.#closed = closed;
-    this.log.purged = purged ?? this.log.purged;
   }
 
   async #trim(closed: OffsetRanges): Promise<void> {
