@@ -1906,7 +1906,7 @@ paths:
     post:
       tags: [actions]
       summary: Delete dead letters of a queue.
-      description: No new subscriber gets them. A reader that is already owed them still does.
+      description: No reader gets them any more.
       requestBody:
         required: true
         content:

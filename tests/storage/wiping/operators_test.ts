@@ -1,6 +1,7 @@
 /** Searches the bytes of a running broker's files for what its operators have deleted. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
+import { setTimeout } from "node:timers/promises";
 import { fill, kept, receive } from "../../../bench/support/traffic.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
@@ -315,4 +316,38 @@ Deno.test("05 17.50 a start erases the dead letters that the last release purged
   await site.broker.startAgain();
   using back = await kept(site.port, "auditor");
   await taken(back, "jobs/__dlq/keptletter");
+});
+
+Deno.test("wipes beside publishers, retention and another program's writes damage nothing", async () => {
+  const channels = CHANNELS.replace("/log}", "/log, retention_bytes: 256KiB}");
+  await using site = await WipedSite.open({ channels });
+  const rounds = 25;
+  const repeat = async (work: (n: number) => Promise<unknown>) => {
+    for (let n = 0; n < rounds; n++) await work(n);
+  };
+  {
+    using other = new DatabaseSync(site.database, { timeout: 60_000 });
+    other.exec("CREATE TABLE own (note TEXT)");
+    await Promise.all([
+      ...["log", "state", "meter"].map((end) =>
+        repeat(() => site.store((name) => `plant/${name}/${end}`, ["leaver", "stayer"], 9))
+      ),
+      repeat(async (n) => {
+        const erasing = erase(site, "leaver")();
+        await setTimeout(n);
+        other.prepare("INSERT INTO own VALUES (?)").run(noteOf("own", n));
+        await erasing;
+      }),
+    ]);
+    const notes = (from: string) =>
+      other.prepare(`SELECT note FROM ${from}`).all().map(({ note }) => note);
+    assert.deepEqual(notes("own"), Array.from({ length: rounds }, (_, n) => noteOf("own", n)));
+    assert.deepEqual(
+      notes("meters WHERE device = 'stayer' ORDER BY _id"),
+      Array.from({ length: 9 * rounds }, (_, n) => JSON.parse(noteOf("stayer", n)).note),
+    );
+  }
+  await site.broker.kill();
+  const { code, stdout } = await runToEnd(["--check-storage", site.database]);
+  assert.equal(code, 0, stdout);
 });

@@ -3,6 +3,8 @@
  * before each checkpoint, which copies it into the file, and is taken back by a commit that stays in the
  * log. So a backup, a replica and a merged log all lack it, and a file that has lost its log shows it.
  *
+ * `Wiper` relies on these commits changing no page but the first.
+ *
  * The mark only serves a later warning. If it cannot be written, checkpoints go on without it.
  */
 import type { DatabaseSync } from "node:sqlite";
