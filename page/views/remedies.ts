@@ -38,6 +38,8 @@ export function remedyOf({ kind, subject }: ProblemName): Remedy {
     suspended_binding: ["queues", { "suspended.filter": name }],
     control_character: ["topics", { topic: name }],
     former_channel: ["channels"],
+    lost_jobs: ["queues", { queue: name }],
+    outdated_values: ["channels"],
     delayed_deletion: placeOfData(subject),
     early_deletion: placeOfData(subject),
     room_needed: placeOfData(subject),

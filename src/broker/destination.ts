@@ -43,6 +43,7 @@ export interface LatestDestination extends AnyDestination {
 
 interface QueueDestination extends AnyDestination {
   readonly kind: "queue";
+  readonly lostJobs: { add(now: number): void };
   readonly store: QueueStore;
   retainIgnored: number;
 }

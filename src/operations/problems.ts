@@ -63,7 +63,7 @@ export class ProblemList {
       ...this.broker.context.readerLosses.problems(surveyReaders(this.broker)),
       ...this.broker.context.subscriberLosses.problems(),
       ...ofUnstoredSessions(this.broker),
-      ...ofDeadLetters(this.broker),
+      ...ofChannels(this.broker, now),
       ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
     ];
   }
@@ -194,10 +194,15 @@ function* ofUnstoredSessions({ sessions: { unstored: { size } } }: OperationsCor
   yield warning("unstored_sessions", "", text);
 }
 
-function ofDeadLetters({ channels }: OperationsCore): Problem[] {
+function ofChannels({ channels }: OperationsCore, now: number): Problem[] {
   return channels.flatMap((channel) =>
-    channel.kind === "queue" && channel.moves.recent.problem(channel.unresolved) || []
-  );
+    channel.kind === "queue"
+      ? [
+        channel.moves.recent.problem(channel.unresolved),
+        channel.lostJobs.problem(channel.name, now),
+      ]
+      : [channel.older?.problem()]
+  ).filter((problem) => problem !== undefined);
 }
 
 function ofUntried({ providers }: OperationsCore): Doubt[] {

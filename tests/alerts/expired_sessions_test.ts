@@ -1,5 +1,6 @@
 /** The problem `subscriber_loss` for a session that `max_session_expiry` ends. */
 import assert from "node:assert/strict";
+import { StorageFailure } from "../../src/storage/contract.ts";
 import { left, subscribed } from "../support/clients.ts";
 import { DAY, InProcessServer } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -88,3 +89,16 @@ Deno.test("an expiry is the broker's also after its limit was raised or lowered"
     assert.match(told(server), /least 1 message/);
   }
 });
+
+for (const [when, read] of [["while running", "readMatching"], ["after a restart", "position"]]) {
+  Deno.test(`a backlog that cannot be counted is a loss all the same (${when})`, async () => {
+    await using server = await start();
+    await leave(server, "reader", OLD, "log/a");
+    await server.publish(["log/a", "1"]);
+    if (when === "after a restart") await server.restart();
+    server.broker.routes.channel("log").store[read] = () =>
+      Promise.reject(new StorageFailure("failed", "the connection was reset"));
+    await server.time.leap(3 * DAY);
+    await until("the loss", () => /least 1 message to an expired session/.test(told(server)));
+  });
+}

@@ -65,6 +65,7 @@ Deno.test("D18.91 by default a refill reaches only append channels and tables", 
   assert.deepEqual(sites.jobs(), ["jobs/a=1", "jobs/b=3"]);
   assert.deepEqual(await ear.upTo(["plain/end=0"]), ["plain/a=9", "plain/b=3", "plain/end=0"]);
   assert.deepEqual(await gateway.problems("bridge"), []);
+  assert.match((await centre.problems("lost_jobs")).join(), /Queue jobs has lost (1|a|one) job /);
 
   assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 5 }), 200);
   await caughtUp(gateway);
@@ -91,4 +92,5 @@ Deno.test("with resend_lost: true, a refill makes the lost jobs too", async () =
   await sites.gateway.start();
   await caughtUp(sites.gateway);
   assert.deepEqual(sites.jobs(), ["jobs/a=1", "jobs/a=2", "jobs/b=3"]);
+  assert.deepEqual(await sites.centre.problems("lost_jobs"), []);
 });

@@ -1,5 +1,6 @@
 /** A topic keeps its order when a reload or a restart gives it to a channel. */
 import assert from "node:assert/strict";
+import { StorageFailure } from "../../src/storage/contract.ts";
 import { left, nothingBeforeMarker, published, subscribed, takenAll } from "../support/clients.ts";
 import { text } from "../support/house.ts";
 import { InProcessServer, type Sent } from "../support/server.ts";
@@ -169,4 +170,17 @@ Deno.test("D11.47 a retained message that a restart moves into a channel does no
   await change(server, "restart", `${ELSEWHERE}\naudit: {type: latest, filter: garden/#}`);
   using valve = await connect(server, "valve");
   await gets(server, valve, ["open", "close"]);
+});
+
+Deno.test("D11.47 a channel that cannot read the older values of its topics raises a problem", async () => {
+  const state = "state: {type: latest, filter: garden/#}";
+  await using server = await InProcessServer.start({ channels: state });
+  await publish(server, ["open"]);
+  server.broker.routes.channel("state").store.scan = () => ({
+    next: () => Promise.reject(new StorageFailure("failed", "the connection was reset")),
+  });
+  await change(server, "reload", `${state}\nvalves: {type: latest, filter: garden/valve/#}`);
+  assert.match((await server.problems("outdated_values")).join(), /Channel valves .* in state/);
+  await server.restart();
+  assert.deepEqual(await server.problems("outdated_values"), []);
 });

@@ -1,7 +1,7 @@
 /** Reports the messages that still wait for a session when `max_session_expiry` ends it. */
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { StorageClosed } from "../../storage/contract.ts";
+import { sessionReader, StorageClosed } from "../../storage/contract.ts";
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
 import { inRanges } from "../../storage/logs/offset_ranges.ts";
 import { PAGE_BYTES } from "../../storage/paging/value_pages.ts";
@@ -22,6 +22,8 @@ const PAGE_RECORDS = 256;
 export class ExpiryLosses {
   /** A whole fleet may expire at once, and each count holds a page in memory. */
   readonly #counting = new Serial();
+  /** The sessions whose positions could not be read. */
+  readonly #unloaded = new WeakSet<Session>();
 
   constructor(
     private readonly context: Context,
@@ -31,7 +33,9 @@ export class ExpiryLosses {
 
   /** Loads what `report` needs of a restored session. The caller must hold the client id's lock. */
   prepare(session: Session): Promise<void> {
-    return this.positions.loadAll(session).catch((error) => this.#failed(session, error));
+    return this.positions.loadAll(session).catch((error) => {
+      if (this.#failed(session, error)) this.#unloaded.add(session);
+    });
   }
 
   /**
@@ -73,7 +77,11 @@ export class ExpiryLosses {
       .filter(({ filter, qos }) => qos > 0 && isPlain(filter) && channel.touches(filter))
       .map(({ filter }) => filter);
     const consumer = channel.consumer(session);
-    if (consumer === undefined || filters.length === 0) return;
+    if (filters.length === 0) return;
+    if (consumer === undefined) {
+      const isInDoubt = this.#unloaded.has(session) && isBehind(session, channel);
+      return subscriberLosses.ofExpired(session.clientId, Number(isInDoubt));
+    }
     const { open, from: first, done = [] } = consumer.backlog;
     const { end, store } = channel;
     const selecting = filters.length > MOST_FILTERS ? ["#"] : filters;
@@ -88,15 +96,24 @@ export class ExpiryLosses {
           if ((session.grant(message)?.qos ?? 0) > 0) found++;
         }
       }
-    }).catch((error) => this.#failed(session, error));
+    }).catch((error) => {
+      if (this.#failed(session, error)) found ||= 1;
+    });
     subscriberLosses.ofExpired(session.clientId, found);
   }
 
-  #failed({ clientId: client }: Session, error: unknown): void {
-    if (error instanceof StorageClosed) return;
+  /** Returns true unless the broker is stopping. The caller then reports one message, rather than no loss. */
+  #failed({ clientId: client }: Session, error: unknown): boolean {
+    if (error instanceof StorageClosed) return false;
     this.context.log.warn("cannot count the records that an expired session had not read", {
       client,
       error: errorText(error),
     });
+    return true;
   }
+}
+
+function isBehind({ clientId }: Session, { store, end }: AppendChannel): boolean {
+  const reader = sessionReader(clientId);
+  return Iterator.from(store.readers()).some(([name, offset]) => name === reader && offset < end);
 }

@@ -325,6 +325,7 @@ export class PeerPublisher extends Publisher {
     request: RelayedRequest,
   ): Accepted {
     if (channel?.kind === "queue") {
+      channel.lostJobs.add(this.context.clock.monotonic());
       const fields = { channel: channel.name, client: message.clientId };
       this.context.log.warn(
         "a refill makes no jobs of the records that this broker has lost",

@@ -22,6 +22,7 @@ const WORDS = new Map(Object.entries({
   former_channel: "Channel % is no longer configured, but still has data",
   garbled_state: "Storage % has garbled some of the broker's own state. Check its disk",
   login_back_end: "It cannot check logins with its login back end",
+  lost_jobs: "Queue % has lost jobs that a refill does not bring back",
   memory: "Its memory is near the limit, so clients are slowed or refused",
   misfit: "Values did not fit table % in the last hour",
   missed: "An AMQP queue has missed messages in the last hour",
@@ -32,6 +33,7 @@ const WORDS = new Map(Object.entries({
   no_consumer: "An AMQP queue has messages and no consumer",
   no_worker: "Queue % has jobs and no worker",
   not_salvaged: "Storage % is damaged, and is not salvaged",
+  outdated_values: "Subscribers of channel % may get outdated values until a restart",
   parked: "Bridge % has parked topics that its peer keeps refusing. Check the peer's permissions",
   peer_lacks: "The peer of bridge % lacks records, or may lack them, as after a restore",
   position_past_end:

@@ -1,4 +1,5 @@
 import { errorText } from "../../../platform/log/log.ts";
+import { type Problem, warning } from "../../../platform/problem.ts";
 import { adjustForClockStep, type Nanoseconds } from "../../../platform/time/clock.ts";
 import {
   FIRST_OFFSET,
@@ -61,6 +62,8 @@ export class OlderMessages {
     | undefined;
   /** The readers that wait for a search, or for the older messages to be known. */
   readonly #waiting = new Set<{ roomMade(): void }>();
+  /** The `latest` channels that could not be searched, so that their values are not removed. */
+  readonly #unsearched = new Set<string>();
 
   constructor(
     private readonly channel: AppendChannel | LatestChannel,
@@ -116,7 +119,11 @@ export class OlderMessages {
   ): Promise<void> {
     for (const [other, filters] of others) {
       if (other.kind === "latest") {
-        await this.#findValues(other, filters, routes).catch((error) => this.#failed(other, error));
+        this.#unsearched.delete(other.name);
+        await this.#findValues(other, filters, routes).catch((error) => {
+          this.#unsearched.add(other.name);
+          this.#failed(other, error);
+        });
       } else if (other.kind === "append") {
         const searched = (error?: unknown) => {
           if (error !== undefined) this.#failed(other, error);
@@ -210,6 +217,17 @@ export class OlderMessages {
   #wake(): void {
     for (const waiter of this.#waiting) waiter.roomMade();
     this.#waiting.clear();
+  }
+
+  /** The other failures reverse no topic: readers then wait longer, or a replaced value stays hidden. */
+  problem(): Problem | undefined {
+    if (this.#unsearched.size === 0) return undefined;
+    const { name } = this.channel;
+    const text = `Channel ${name} could not read the older values of its topics in ` +
+      `${
+        [...this.#unsearched].join(", ")
+      }, so subscribers may get outdated ones. Restart the broker`;
+    return { ...warning("outdated_values", name, text), alert: { atOnce: true } };
   }
 
   #failed(other: Channel, error: unknown): void {

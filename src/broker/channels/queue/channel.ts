@@ -22,6 +22,7 @@ import {
 import { withRequester } from "./requester.ts";
 import { QueueWorker, type Worker, type WorkerEvents, Workers } from "./worker.ts";
 import { JobOutcomes, type QueueStatistics } from "./outcomes.ts";
+import { LostJobs } from "./lost_jobs.ts";
 import { UnresolvedDeadLetters } from "./unresolved_dead_letters.ts";
 import { TurnoverMap } from "../../../platform/collections/turnover_map.ts";
 import { RETRY_MS } from "../../../platform/async/retry.ts";
@@ -65,6 +66,7 @@ export class QueueChannel implements WorkerEvents {
   retainIgnored = 0;
   /** The highest offset that a worker has got since the start, or 0. */
   highestDelivered: Offset = 0;
+  readonly lostJobs = new LostJobs();
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
   readonly unresolved: UnresolvedDeadLetters;
