@@ -71,7 +71,9 @@ for (const clientId of ["device", "another"]) {
     await using site = await Namesakes.start({ broker: "session: {will_grace: 3s}" });
     using _ = await site.connected("certificate", { clientId: "device", will });
     await site.restart("kill");
-    using _namesake = await site.connected("token", { clientId, will });
+    using namesake = await site.connected("token", { clientId, will });
+    await namesake.publish({ topic: "status", payload: "online", qos: 1, packetId: 1 });
+    await namesake.expect("puback");
     using watcher = await site.other();
     await watcher.subscribe({ subscriptions: [{ filter: "status", qos: 1 }] });
     await watcher.expectSuback(1, [1]);
