@@ -139,6 +139,12 @@ function howToOpen(need: Need): Content {
       newOperator(keys),
     ];
   }
+  if (files?.shared && lacksScope(need)) {
+    return [
+      say(" Clients use the operators' password file too, so it cannot have scopes."),
+      newOperator(keys),
+    ];
+  }
   // The command replaces the list, so it must repeat what the operator has.
   const wanted = [...scopes ?? (need.scope === DELETING.scope ? [] : WITHOUT_SCOPES), need.scope];
   const file = files?.operators ?? "FILE";

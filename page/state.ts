@@ -52,7 +52,12 @@ export interface Me {
   /** True if the broker has a file in which the page saves routes and rules. */
   readonly edits_file: boolean;
   /** Where the files are, or would be. It is absent if the operator may not read the configuration. */
-  readonly files?: { readonly configuration: string; readonly operators: string | null };
+  readonly files?: {
+    readonly configuration: string;
+    readonly operators: string | null;
+    /** True if clients log in with the operators' file too. */
+    readonly shared?: true;
+  };
   /** It is absent if the operator may not read the configuration. */
   readonly listeners?: readonly ClientListener[];
   readonly pid: number;

@@ -617,6 +617,7 @@ paths:
                     properties:
                       configuration: {type: string}
                       operators: {type: [string, "null"]}
+                      shared: {type: boolean, description: "True if clients use that file too, so that it cannot have scopes."}
                   listeners:
                     type: array
                     description: Where clients connect. It needs the scope /v1/operations/config.

@@ -92,6 +92,12 @@ function* readUsers(
   return own;
 }
 
+/** A password file that clients log in with cannot have scopes, even if operators use it too. */
+export function servesClients({ mqtt, amqp, http }: Configuration, file: string): boolean {
+  return [...mqtt.listeners, ...amqp?.listeners ?? [], ...http?.listeners ?? []]
+    .some(({ passwordFile }) => passwordFile === file);
+}
+
 /** Whether a certificate or a trusted proxy can identify a client without a password. */
 export function provesOtherwise(listener: MqttListenerConfiguration): boolean {
   if (listener.ignoresProvedName) return false;

@@ -57,7 +57,7 @@ export type AccessDecision =
   };
 
 /** Who may use one operations listener. */
-export interface ListenerLogins {
+export interface PageLogins {
   /** The current password file, or undefined if the listener has none. */
   readonly operators: PasswordFile | undefined;
   /** Returns true if the listener, where it has no password file, answers everybody. */
@@ -122,7 +122,7 @@ export async function decide(
   head: RequestHead,
   path: string,
   peer: HttpPeer,
-  { operators, staysOpen, token }: ListenerLogins,
+  { operators, staysOpen, token }: PageLogins,
   checker: PasswordChecker,
 ): Promise<AccessDecision> {
   if (token !== undefined && carriesToken(single(head, "authorization"), token)) {

@@ -33,9 +33,11 @@ export class IngestPlant extends ProcessRig {
       ...database && { database },
     }];
     const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
+    // `command` may run an earlier release, which does not know `all`.
+    const scope = command === undefined ? "all" : "everything";
     Deno.writeTextFileSync(
       `${place.directory}/operators`,
-      `operator:${hash}:all\npanel:${hash}:/v1/operations/ingest/readings\n` +
+      `operator:${hash}:${scope}\npanel:${hash}:/v1/operations/ingest/readings\n` +
         `viewer:${hash}:/v1/operations/messages\n`,
       { mode: 0o600 },
     );

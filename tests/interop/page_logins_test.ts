@@ -62,3 +62,17 @@ Deno.test("an operator without scopes is told which scope a button needs, and th
   await open();
   await browser.until("#about", "ada$");
 });
+
+Deno.test("an operator of the clients' password file is not told to write a scope into it", async () => {
+  await using hour = new FirstHour();
+  await hour.type("./saguin --passwd add users.passwd ada secret");
+  const login = "password_file: users.passwd";
+  const page = `${login}, actions: true, edits_file: edits.yaml`;
+  hour.write("saguin.yaml", `broker: {mqtt: {${login}}, operations: {${page}}}`);
+  await hour.start("-c saguin.yaml");
+  await using browser = Browser.start();
+  const url = `http://127.0.0.1:${hour.page}/#saved`;
+  await browser.open({ url, user: "ada", password: "secret" });
+  await browser.until("#closed", "cannot have scopes");
+  assert.doesNotMatch(await browser.text("#closed"), /users\.passwd/);
+});

@@ -5,6 +5,7 @@ import { hasStartLink } from "../../src/operations/start_link.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { accepted, load } from "../config/support.ts";
 import { FirstHour } from "../support/first_hour.ts";
+import { ask } from "../support/http.ts";
 import { InProcessServer } from "../support/server.ts";
 import { ShellBroker } from "../support/shell_broker.ts";
 
@@ -103,8 +104,10 @@ Deno.test("05 4.6 a page without passwords follows the rights of anonymous clien
 
 Deno.test("05 4.6 a page without passwords is closed where MQTT needs a login, except for the token", async () => {
   await using hour = new FirstHour();
-  site(hour, "password_file: users", "start_link: true");
+  site(hour, "password_file: users", "start_link: true, operations: {listen: {unix: {path: o}}}");
   await hour.start("-c saguin.yaml");
+  const onSocket = await ask({ transport: "unix", path: `${hour.directory}/o` }, ROWS);
+  assert.match(`${onSocket.status} ${onSocket.body}`, CLOSED);
   assert.match(await hour.ask(ANNA, ROWS), CLOSED);
   assert.match(await hour.ask(NOBODY, ROWS), /Open the link with the token/);
   assert.match(await hour.ask(NOBODY, "/"), /^200 <!doctype/i, "the link needs the page");

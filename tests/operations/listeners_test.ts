@@ -60,7 +60,9 @@ Deno.test("every source of a name, each at the listeners where it is believed", 
     const ca = write(place, "ca.crt", AUTHORITY.cert);
     const block = (more: string) => tlsBlock(place, server, `, client_ca_file: ${ca}${more}`);
     return configurationText(place, {
-      listen: `tcp: {address: "127.0.0.1:${place.port}", password_file: ${users}}`,
+      // The listeners without a file are open only beside anonymous clients.
+      listen:
+        `tcp: {address: "127.0.0.1:${place.port}", password_file: ${users}, allow_anonymous: true}`,
       broker: "operations:\n  listen:\n    tcp:\n" +
         `      - {name: box, address: "127.0.0.1:${plain}"}\n` +
         `      - {name: maybe, address: "127.0.0.1:${tls}", password_file: ${file}, ` +

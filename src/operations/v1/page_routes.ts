@@ -14,6 +14,7 @@ import {
   scopesAllow,
   USERS,
 } from "../../auth/scopes.ts";
+import { servesClients } from "../../auth/credentials.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { type Caller, maySave, seesBridgeTopics, seesClients } from "../access.ts";
 import type { Actions } from "../actions.ts";
@@ -139,6 +140,8 @@ export function pageAnswers(
               fromStartFolder(configuration.file === NO_FILE ? "saguin.yaml" : configuration.file),
             ),
             operators: passwordFiles.size === 1 ? [...passwordFiles][0] : null,
+            shared: passwordFiles.values().some((file) => servesClients(configuration, file)) ||
+              undefined,
           }
           : undefined,
         listeners: scopesAllow(caller?.scopes, "/v1/operations/config")

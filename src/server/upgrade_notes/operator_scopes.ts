@@ -1,4 +1,5 @@
 /** The notes on operators who may change less than before. */
+import { servesClients } from "../../auth/credentials.ts";
 import type { PasswordFile } from "../../auth/password_file.ts";
 import { ACTIONS, ALL, DELETING_ACTIONS, EVERYTHING, scopesAllow } from "../../auth/scopes.ts";
 import { ENVIRONMENT_LOGIN } from "../../config/table/key.ts";
@@ -17,7 +18,7 @@ export function* withoutScopesNotes(site: UpgradeSite): Iterable<UpgradeNote> {
       `with the scope ${ALL}, so write it last, or write ${EVERYTHING}, which also allows ` +
       "publishing and managing users";
     const run = "run with this release's saguin";
-    if (!isForClientsToo(site, file)) {
+    if (!servesClients(site.configuration, file)) {
       yield { loss, how: run, line: names.map((name) => command(file, name, ALL)).join("\n") };
       continue;
     }
@@ -54,12 +55,6 @@ function filesOfActing({ configuration, credentials }: UpgradeSite): PasswordFil
   if (!configuration.operations?.actions) return [];
   return [...new Set(credentials.operators.values())]
     .filter(({ file }) => file !== ENVIRONMENT_LOGIN);
-}
-
-function isForClientsToo({ configuration }: UpgradeSite, file: string): boolean {
-  const { mqtt, amqp, http } = configuration;
-  return [...mqtt.listeners, ...amqp?.listeners ?? [], ...http?.listeners ?? []]
-    .some(({ passwordFile }) => passwordFile === file);
 }
 
 function command(file: string, name: string, scopes: string): string {
