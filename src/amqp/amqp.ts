@@ -110,9 +110,8 @@ export class Amqp {
    * an imported password never gains ACL permissions. The listener's normal login runs first, and a
    * refusal is final.
    */
-  #withImportedUsers(access: Access, peer: string): Access {
+  withImportedUsers(access: Access, peer: string): Pick<Access, "login"> {
     return {
-      ...access,
       login: async (credentials, gone) => {
         const outcome = await access.login(credentials, gone);
         const { user, password } = credentials;
@@ -143,13 +142,13 @@ export class Amqp {
     return this.configuration.handshakeTimeoutMs;
   }
 
-  connectionContext(listener: string, access: Access, peer: string): AmqpConnectionContext {
+  connectionContext(listener: string, access: Access): AmqpConnectionContext {
     const { configuration, context, host, hosts } = this;
     return {
       host,
       hosts,
       publishingOf: (host) => this.publishingOf(host),
-      access: this.#withImportedUsers(access, peer),
+      access,
       rates: this.broker,
       broker: this.broker,
       clock: context.clock,

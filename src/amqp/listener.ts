@@ -84,8 +84,9 @@ export class AmqpListener {
       }
       let user: string | undefined;
       let lapsed: (() => string | undefined) | undefined;
+      const logins = amqp.withImportedUsers(this.access, carried.address);
       const login: Access["login"] = async (credentials, gone) => {
-        const outcome = await this.access.login({ ...credentials, address: carried.address }, gone);
+        const outcome = await logins.login({ ...credentials, address: carried.address }, gone);
         if (!outcome.admitted || gone()) return outcome;
         lapsed = outcome.lapsed;
         user ??= userOf(outcome.user);
@@ -97,11 +98,7 @@ export class AmqpListener {
       };
       const { ignoresProvedName } = this.access;
       const connection: AmqpConnection = new AmqpConnection(
-        amqp.connectionContext(
-          this.configuration.name,
-          { login, ignoresProvedName },
-          carried.address,
-        ),
+        amqp.connectionContext(this.configuration.name, { login, ignoresProvedName }),
         carried.link,
         carried,
       );

@@ -75,6 +75,27 @@ Deno.test("a first ACL file limits connected clients, stored sessions, Wills and
   assert.equal(await overHttp(), 403);
 });
 
+Deno.test("an imported AMQP user does not get the roles that a first ACL file gives its name", async () => {
+  const port = freePort();
+  const file = (limited: boolean) => (place: Place) => {
+    const users = [{ name: "office", password: "imported" }];
+    const definitions = `${place.directory}/definitions.json`;
+    Deno.writeTextFileSync(definitions, JSON.stringify({ users }));
+    const rules = acl({ office: EVERYTHING, guest: [CONNECT] }, "anonymous: [guest]");
+    const files = limited ? { acl: rules, mqtt: "allow_anonymous: true" } : {};
+    write(place, files);
+    const tcp = { address: `127.0.0.1:${port}`, allow_anonymous: true };
+    const broker = `amqp: ${JSON.stringify({ listen: { tcp }, definitions_file: definitions })}`;
+    return configuration(place, files, { provider: "sqlite", broker });
+  };
+  await using broker = await BrokerProcess.start(file(false));
+  await broker.line(/listening for AMQP/);
+  using imported = await AmqpClient.connected(port, { user: "office", password: "imported" });
+  broker.configure(file(true));
+  await broker.reload();
+  await imported.expectClose(320);
+});
+
 Deno.test("a reload applies another ACL file, and keeps one whose key is removed", async () => {
   const files = { users: ["ann"], acl: acl({ ann: EVERYTHING }) };
   await using site = await Guarded.start(files);

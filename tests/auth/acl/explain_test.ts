@@ -53,6 +53,12 @@ Deno.test("the body names the entry in force, what it shadows, and every grant",
       { role: "all", kind: "topic", subject: "#", verbs: ["write"], denies: [] },
     ],
     grants_withheld: [],
+    taken_by_channels: ["pump-state", "pump-log", "tank-log", "welds"].map((channel, i) => ({
+      role: "all",
+      subject: "#",
+      channel,
+      add: `{channel: '${channel}', allow: [${i === 0 ? "write, delete" : "write"}]}`,
+    })),
     client_id_allowed: true,
   });
 });
