@@ -106,7 +106,7 @@ function lossOf(holders: readonly RolesHolder[], had: ImplicitRights): string {
   const declared = holders.flatMap(({ declared }) => declared);
   const stored = declared.length === 0 ? "" : ` (their durable ones are ${some(declared)})`;
   return `In 0.9.0, ${some(holders.map(labelOf))} could use ${LOST[had]}. ` +
-    `It is safer to write their names in place of *${stored}. If they need none, write ` +
+    `In place of *, it is safer to name the queues and exchanges${stored}. If they need none, write ` +
     "implicit_amqp_rights: refuse in the ACL file, which ends all notes about AMQP";
 }
 

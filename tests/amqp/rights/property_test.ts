@@ -395,7 +395,7 @@ Deno.test("nothing passes between virtual hosts, and a rule counts only in its o
     {
       root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
       ann: ROOT,
-    bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],
+      bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],
     },
     { channels: CHANNELS },
   );
