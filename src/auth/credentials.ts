@@ -7,7 +7,7 @@ import type {
   MqttListenerConfiguration,
   OperationsConfiguration,
 } from "../config/configuration.ts";
-import { admitsNobody, listenersOfClients } from "../config/closed_listeners.ts";
+import { admitsNobody, isAmqp, listenersOfClients } from "../config/closed_listeners.ts";
 import type { Findings } from "../config/yaml/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { Acl } from "./acl/acl.ts";
@@ -138,7 +138,7 @@ export function listenersWithoutRoles(
   if (acl === undefined) return [];
   return listenersOfClients(configuration).filter((listener) => {
     // The assignments of a listener in the ACL file do not apply to AMQP.
-    const name = listener.path.startsWith("broker.amqp.") ? undefined : listener.name;
+    const name = isAmqp(listener) ? undefined : listener.name;
     const needsName = listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
       !listener.ignoresProvedName;
     return listener.allowAnonymous && !needsName && acl.at(name).document.anonymous === undefined;

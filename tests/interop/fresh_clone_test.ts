@@ -128,7 +128,7 @@ Deno.test("make run in a fresh clone starts a broker; the second time within two
   // Ports 1883 and 9883 may be taken on this machine; nothing else of the quickstart is touched.
   const fixture = clone + "/fixtures/quickstart.yaml";
   const text = Deno.readTextFileSync(fixture).replace("127.0.0.1:9883", PAGE);
-  Deno.writeTextFileSync(fixture, text.replace('":1883"', `127.0.0.1:${port}`));
+  Deno.writeTextFileSync(fixture, text.replace("127.0.0.1:1883", `127.0.0.1:${port}`));
 
   await makeRun(clone, port, {}, FIRST_START_MS);
   const offline = {
