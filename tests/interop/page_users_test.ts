@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { PASSWORD, UserSite } from "../auth/users/site.ts";
+import { ShortStart } from "../operations/short_start.ts";
+import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
@@ -72,4 +74,22 @@ Deno.test("the page adds, changes, disables and removes a user", async () => {
 
   await open("everything", 1280);
   await browser.until("#users-scope", "--passwd scope");
+});
+
+Deno.test("without an ACL file the page adds a user who may do everything, or nothing", async () => {
+  await using start = await ShortStart.open("auth: {users: {}}");
+  await using browser = Browser.start();
+  await browser.open({ url: start.link });
+  await browser.go(`${start.url}/#users`);
+  for (const [userName, code] of [["plain", 0], ["barred", 0x87]] as const) {
+    await browser.click("button:text-is('Add user')");
+    await browser.fill("[name=name]", userName);
+    await browser.fill("[name=password]", PASSWORD);
+    if (code !== 0) await browser.choose("[name=byFile]", "nothing");
+    await browser.click("#confirm");
+    await browser.until("#notice", `${userName} was added`);
+    using client = await WireClient.connected(start.port, { userName, password: PASSWORD });
+    await client.subscribe({ subscriptions: [{ filter: "#", qos: 0 }] });
+    await client.expectSuback(1, [code]);
+  }
 });
