@@ -20,7 +20,7 @@ import { type Target, targetsNamed } from "./targets.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 const DIST = `${ROOT}/dist`;
-const SCRIPTS = ["postinst", "prerm", "postrm"];
+const SCRIPTS = ["preinst", "postinst", "prerm", "postrm"];
 
 const DOC = "usr/share/doc/saguin";
 /** The files to install: the name in the build directory, the path in the package, and the mode. */

@@ -9,6 +9,10 @@ define_paths() {
   DEFAULT_BACKUP_DIR=/var/backups/saguin
   DROP_INS=/etc/systemd/system/saguin.service.d
   SERVICE_USER=saguin
+  # While this drop-in of the Debian package exists, the service runs the executable from before its upgrade.
+  KEPT_DROP_IN=$DROP_INS/zz-kept-version.conf
+  KEPT=/usr/libexec/saguin/saguin
+  WAITING_SCOPES=/usr/libexec/saguin/waiting-scopes.json
   # This file tells a site of the setup from one that was made by hand.
   MARK=$ETC/.made-by-setup
   # This one names the mosquitto.conf that a site came from.

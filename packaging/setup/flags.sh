@@ -16,7 +16,7 @@ over mosquitto's listeners, logins, rights and data, and then disables it.
   --phone ntfy|URL  send alerts to a phone, through ntfy.sh or to this URL
   --secrets-on-fat  put passwords and keys into backups on a FAT disk too
   --from PATH       make the site from mosquitto, backups or a folder of --init
-  --yes             agree to the move from mosquitto, or a site on a used package
+  --yes             agree to an upgrade's notes, a move, or a used package's site
   --check           only check the site, with the rights of the service
   --help            print this text
 

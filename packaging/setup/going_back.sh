@@ -2,7 +2,8 @@
 # Keeps the way back from an upgrade until the new broker is healthy. Each replaced file stays as
 # NAME.previous, and $PENDING has these facts for the run that finishes the work:
 #
-#   upgrade          "from VERSION", and "kept PATH" for each such file, with the executable first
+#   upgrade          "from VERSION", and "kept PATH" for each such file, with the executable first, or else
+#                    the drop-in that makes the service run the package's earlier one
 #   upgrade-backups  "backup PATH" and then "database PATH" for each database
 #   upgrade-failed   exists once the new version has failed
 
@@ -37,17 +38,42 @@ keep_previous() {
   write_file "$PENDING/upgrade" root:root 600 <"$WORK/upgrade"
 }
 
+# Makes the service run the package's own executable from its next start on.
+leave_kept() {
+  rm -f "$PENDING"/upgrade*
+  if [ "$SITE" = new ]; then
+    rm "$KEPT_DROP_IN"
+  else
+    keep_backup_names
+    say "from $OLD_VERSION" "kept $KEPT_DROP_IN" | write_file "$PENDING/upgrade" root:root 600
+    mv -fT "$KEPT_DROP_IN" "$KEPT_DROP_IN.previous"
+  fi
+  sync "$DROP_INS"
+  systemctl daemon-reload
+  RESTART=yes
+}
+
 keep_backup_names() {
   [ ! -e "$WORK/backups" ] || write_file "$PENDING/upgrade-backups" root:root 600 <"$WORK/backups"
 }
 
 # The old version's unpacked files can go only now, since its broker may load them until it stops.
 finish_upgrade() {
+  # These come last, because they would close the way back.
+  if [ -e "$WAITING_SCOPES" ]; then
+    step waiting-scopes || note "An operator has not got the scope all. Give it with: sudo saguin --passwd scope"
+    systemctl reload saguin.service || die_of_service "saguin.service does not reload"
+  fi
   if is_upgrading; then
     note "Upgraded from $(fact from "$PENDING/upgrade") to $VERSION."
     fact kept "$PENDING/upgrade" | while IFS= read -r back_file; do rm -f "$back_file.previous"; done
   fi
-  if [ "$RESTART" = yes ] && is_archives_own; then drop_other_versions; fi
+  if [ -d "${KEPT%/*}" ]; then
+    rm -rf "${KEPT%/*}"
+    drop_other_versions
+  elif [ "$RESTART" = yes ] && is_archives_own; then
+    drop_other_versions
+  fi
 }
 
 # The portable file names its own folders, and a process those that it runs from. The package does the same.
@@ -69,7 +95,7 @@ say_way_back() (
   grep -qs '^backup ' "$PENDING/upgrade-backups" || exit 0
   say "The new version may have upgraded the data. If $old then refuses them (journalctl -u saguin), restore" \
     "the backup too. That loses what came after it:" "  sudo systemctl stop saguin"
-  say_restores "$(fact kept "$PENDING/upgrade" | head -n 1)" <"$PENDING/upgrade-backups"
+  say_restores "$EXECUTABLE" <"$PENDING/upgrade-backups"
   say "  sudo systemctl reset-failed saguin" "  sudo systemctl start saguin"
 )
 

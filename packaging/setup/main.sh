@@ -24,8 +24,10 @@ if [ "$FOR_PACKAGE" = yes ]; then
 fi
 
 if [ "$ONLY_CHECK" = yes ]; then
-  check_site
+  check_site "$(old_executable)"
   sed '/^warning: /d; /^note: only sudo /d; /^passed$/d' "$WORK/said"
+  cat "$WORK/upgrade-notes"
+  if is_kept; then say "The service still runs the earlier version. To finish the upgrade, run: sudo saguin-setup"; fi
   exit
 fi
 
@@ -46,9 +48,11 @@ else
 fi
 if [ "$SITE" != new ] && [ "$(service_pid)" = 0 ]; then require_ports "$(site_fact busy_port)"; fi
 if [ "$SITE" = new ] && [ -n "$UNIT_FILE" ]; then stop_unused_site; fi
-if [ "$INSTALL" = upgrade ] && [ "$SITE" != new ] && [ -n "$UNIT_FILE" ]; then prepare_upgrade; fi
+IS_AGREED=no
+if [ "$SITE" != new ] && [ -n "$(old_executable)" ]; then prepare_upgrade; fi
 
 begin_changes
+if [ "$IS_AGREED" = yes ]; then write_file "$PENDING/agreed" root:root 600 </dev/null; fi
 # A service that its owner has disabled stays so.
 if [ "$SITE" = new ] || [ -z "$UNIT_FILE" ]; then write_file "$PENDING/enable" root:root 600 </dev/null; fi
 # Data that an unknown version has left get their backup as soon as there is a unit to make it.
@@ -60,6 +64,7 @@ if [ "$SITE" != other ]; then make_site; fi
 if [ "$SITE" != other ]; then switch_backup_folder; fi
 read_unit
 check_site
+review_earlier_data
 if [ -e "$PENDING/back-up" ]; then back_up_for_upgrade; fi
 if [ -e "$PENDING/enable" ]; then systemctl --quiet enable saguin.service; fi
 start_service

@@ -53,42 +53,6 @@ stage_executable() {
   export SAGUIN_CACHE="$STAGE/cache"
 }
 
-# The old broker goes on running if either step fails.
-prepare_upgrade() {
-  say "Checking the site with saguin $VERSION, and making a backup."
-  in_service check || die_of_step "saguin $VERSION would not start on this site, so nothing was upgraded"
-  plan_going_back
-  back_up_for_upgrade
-}
-
-# Exits with 3 if the running broker must stay. Standard output gets the commands that restore the backups.
-prepare_package_upgrade() {
-  if ! in_service check && [ "$(service_pid)" != 0 ]; then
-    cat "$WORK/said" >&2
-    exit 3
-  fi
-  in_service package-backup || die_of_step "there is no backup from before the upgrade"
-  fact unsaved "$WORK/said" | sed 's/^/saguin: there is no backup from before the upgrade of /' >&2
-  say_backups >&2
-  grep -e '^backup ' -e '^database ' "$WORK/said" | say_restores "$EXECUTABLE"
-}
-
-back_up_for_upgrade() {
-  in_service backup || die_of_step "there is no backup, so nothing was upgraded"
-  grep -e '^backup ' -e '^database ' "$WORK/said" >"$WORK/backups" || :
-  # Without a unit, the backup could only be made after the executable was replaced.
-  if [ -e "$PENDING/back-up" ] && [ "$SAGUIN" = "$EXECUTABLE" ]; then keep_backup_names; fi
-  rm -f "$PENDING/back-up"
-  # If the new broker fails to start, there is no report.
-  say_backups
-}
-
-say_backups() {
-  fact backup "$WORK/said" | while IFS= read -r program_backup; do
-    say "The backup from before is $program_backup. Delete it once you no longer need to go back."
-  done
-}
-
 install_program() {
   prepare_executable
   # The broker of a site in use serves until its restart, and must not be left with half of the changes.
@@ -103,6 +67,7 @@ install_program() {
     fi
   fi
   if [ "$INSTALL" != none ]; then install_executable; fi
+  if is_kept; then leave_kept; fi
   if [ "$IS_UNPACKED" = no ]; then unpack_in_old_place; fi
   if [ -z "$UNIT_FILE" ] || [ "$SITE" = new ]; then make_user_and_folders; fi
   if is_archives_own; then
@@ -129,7 +94,7 @@ prepare_executable() {
     rm -rf "$STAGE"
   fi
   IS_UNPACKED=yes
-  is_archives_own || return 0
+  is_archives_own || is_kept || return 0
   # A start succeeds even if the compiled code has found no room.
   if ! unpack "${NEW_EXECUTABLE:-$EXECUTABLE}" 2>"$WORK/unpacking" || grep -q 'did not fill' "$WORK/unpacking"; then
     IS_UNPACKED=no
@@ -141,7 +106,7 @@ unpack() { SAGUIN_CACHE=/usr/lib/saguin "$1" --version >/dev/null; }
 
 # The disk may have room for only one version, whose files a running broker still needs.
 unpack_in_old_place() {
-  if [ "$INSTALL" != none ]; then
+  if [ "$INSTALL" != none ] || [ -d "${KEPT%/*}" ]; then
     if [ -n "$UNIT_FILE" ]; then systemctl stop saguin.service; fi
     rm -rf /usr/lib/saguin
   fi

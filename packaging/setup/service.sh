@@ -2,6 +2,7 @@
 # Reads the unit, runs steps with its rights, and starts it.
 
 # Sets UNIT_FILE, which is empty if there is no unit, and the EXECUTABLE and ARGUMENTS of its command.
+# That is the command which it has once the package's upgrade is finished.
 read_unit() {
   systemctl daemon-reload
   case $(systemctl is-enabled saguin.service 2>&1) in
@@ -18,7 +19,7 @@ read_unit() {
     /^\[/ { inside = /^\[Service\]/; next }
     inside && NF' >"$WORK/unit"
   read -r EXECUTABLE ARGUMENTS <<END
-$(sed -n 's/^ExecStart=//p' "$WORK/unit" | tail -n 1)
+$(sed -n 's/^ExecStart=//p' "$WORK/unit" | grep -vF "$KEPT" | grep . | tail -n 1)
 END
   case $EXECUTABLE in
   /*/saguin) ;;

@@ -41,7 +41,10 @@ find_site() {
 # Succeeds if the owner wants a site on the data of the package's broker. No answer is a no.
 wants_used_site() {
   [ -z "$FROM" ] || return 1
-  [ "$HAS_CHOICES $YES" = "no no" ] || return 0
+  [ "$HAS_CHOICES" = no ] || return 0
+  # Then --yes answers the questions of the upgrade.
+  if is_kept; then return 1; fi
+  [ "$YES" = no ] || return 0
   [ -t 0 ] || return 1
   say "The package's broker holds data. They can stay, and this machine's clients need no login afterwards either." >&2
   (confirm "Add logins and TLS for other machines, a login for the page, and daily backups?")
@@ -266,10 +269,11 @@ write_included_files() {
 # Others may not read it, because a phone's URL is a secret.
 write_configuration() { write_file "$(readlink -f "$CONFIG")" "root:$SERVICE_USER" 640 <"$1"; }
 
+# check_site [OLD-EXECUTABLE]
 check_site() {
-  if ! in_service check; then
+  if ! run_check "$@"; then
     if [ -e "$WORK/former.yaml" ]; then write_configuration "$WORK/former.yaml"; fi
-    die_of_step "the service would not start on this site"
+    die_of_check "the service would not start on this site"
   fi
   sed -n '/^warning: /p' "$WORK/said" >&2
 }

@@ -3,11 +3,12 @@ import { dirname } from "node:path/posix";
 import { hashPassword, readHash, writeHash } from "../passwords/hash.ts";
 import { removeUser, setHash, setScope } from "../passwords/edit.ts";
 import { readLine } from "../passwords/lines.ts";
-import { readScopes } from "../auth/scopes.ts";
+import { ALL, readScopes } from "../auth/scopes.ts";
 import { exactTextOf, NOT_TEXT } from "../platform/text/file_text.ts";
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { ifThere, overwriteFile, readNamedFile, replaceFile } from "../platform/files.ts";
+import { isVersionKept, setWaitingScopes } from "../server/upgrade_notes/kept_version.ts";
 import type { PasswdCommand } from "./passwd_arguments.ts";
 import type { CommandStreams } from "./streams.ts";
 
@@ -40,7 +41,9 @@ export async function passwd(
     if (command.verb === "list") return listUsers(before ?? "", command, on);
     const edited = await edit(before ?? "", command, on);
     if ("fault" in edited) return refuse(on, command, edited.fault);
-    writePasswordFile(command.file, edited.text);
+    const fitting = isVersionKept() ? forKeptVersion(edited.text, command, on) : edited;
+    if ("fault" in fitting) return refuse(on, command, fitting.fault);
+    writePasswordFile(command.file, fitting.text);
     // No running broker uses a file that did not exist.
     if (isTerminal && before !== undefined) on.stderr(NEEDS_RELOAD);
     return DONE;
@@ -48,6 +51,25 @@ export async function passwd(
     if (!(error instanceof Error) || !(error.name in Deno.errors)) throw error;
     return refuse(on, command, reason(error));
   }
+}
+
+/**
+ * The package's kept executable would not start with the scope `all`, but gives the same rights to an
+ * operator without scopes. So that scope waits for the end of the upgrade.
+ */
+function forKeptVersion(text: string, command: PasswdCommand, on: CommandStreams) {
+  if (command.verb !== "scope" && command.verb !== "delete") return { text };
+  const { file, user } = command;
+  if (command.verb === "delete" || !command.routes.split(",").includes(ALL)) {
+    setWaitingScopes(file, user, undefined);
+    return { text };
+  }
+  if (Deno.uid() !== 0) {
+    return { fault: `until the upgrade is finished, the scope ${ALL} takes sudo` };
+  }
+  setWaitingScopes(file, user, command.routes);
+  on.stderr("note: sudo saguin-setup writes this scope when it finishes the upgrade\n");
+  return setScope(text, user, undefined);
 }
 
 function refuse(on: CommandStreams, { file }: PasswdCommand, says: string): number {

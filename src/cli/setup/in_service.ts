@@ -11,9 +11,11 @@ import { reason } from "../../config/walk.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { listenersOf } from "../../server/dry_run/ports.ts";
 import { demandWritable, unwritableFolders } from "../../server/folders.ts";
+import type { UpgradeSite } from "../../server/upgrade_notes/note.ts";
 import { readArguments } from "../arguments.ts";
 import { health } from "../health.ts";
 import { type Dependencies, main } from "../main.ts";
+import { upgradeFacts } from "./upgrade_facts.ts";
 
 /** After this time, the script looks whether the service still runs, and asks again. */
 const HEALTH_ROUND_MS = 3_000;
@@ -44,8 +46,17 @@ export function inService(work: ServiceWork) {
 
 /** `--check-config` cannot fail for a folder, because its user may not be the broker's. This can. */
 export const checkSite: ServiceWork = async (configuration, on, flags) => {
+  const upgradeNotes = async (site: UpgradeSite) => {
+    on.stdout(await upgradeFacts(site));
+    return "";
+  };
   const unwritable = unwritableFolders(configuration);
-  if (unwritable.length > 0) throw new Error(unwritable.join("\n"));
+  if (unwritable.length > 0) {
+    // The owner should hear of everything at once.
+    const quiet = { ...on, stdout() {}, stderr() {}, dryRunStart: undefined };
+    await main([`--check-config=${configuration.file}`, ...flags], { ...quiet, upgradeNotes });
+    throw new Error(unwritable.join("\n"));
+  }
   for (const provider of configuration.storage.providers.values()) {
     if (provider.type !== "sqlite" || !provider.backupMayFail || !provider.backupDir) continue;
     try {
@@ -55,7 +66,8 @@ export const checkSite: ServiceWork = async (configuration, on, flags) => {
       on.stderr(`warning: backups fail while the service cannot write ${why}\n`);
     }
   }
-  return await main([`--check-config=${configuration.file}`, "--strict", ...flags], on) === 0;
+  const argv = [`--check-config=${configuration.file}`, "--strict", ...flags];
+  return await main(argv, { ...on, upgradeNotes }) === 0;
 };
 
 /** Like `checkSite`, while another broker still has the ports. */

@@ -11,7 +11,8 @@ import { inspectStep } from "./inspect.ts";
 import { loginsStep } from "./logins.ts";
 import { mosquittoDatabaseStep, mosquittoStep } from "./mosquitto/step.ts";
 import { siteStep } from "./site.ts";
-import { backUpForPackage, backUpForUpgrade } from "./upgrade_backup.ts";
+import { backUpForPackage, backUpForUpgrade, backUpSqlite } from "./upgrade_backup.ts";
+import { waitingScopesStep } from "./waiting_scopes.ts";
 
 /**
  * Prints its facts as lines of `NAME VALUE`, and returns the exit code.
@@ -27,9 +28,13 @@ const STEPS: Readonly<Record<string, SetupStep>> = {
   "check-files": inService(checkFiles),
   health: inService(awaitHealth),
   backup: inService(backUpForUpgrade),
+  "sqlite-backup": inService(backUpSqlite),
   "package-backup": inService(backUpForPackage),
+  "waiting-scopes": waitingScopesStep,
   "from-inspect": inspectFromStep,
   "from-restore": restoreFromStep,
+  // The next upgrade asks the old executable this. It fails in those that gave the rights of the notes.
+  "has-no-implicit-rights": () => 0,
   mosquitto: mosquittoStep,
   "mosquitto-database": mosquittoDatabaseStep,
 };

@@ -8,8 +8,6 @@ import type {
 } from "../../config/configuration.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
 import { measureDiskSync } from "../../platform/free_space.ts";
-import { errorText } from "../../platform/log/log.ts";
-import { visible } from "../../platform/text/visible.ts";
 import { fileTime } from "../../storage/backup/names.ts";
 import { openToInspect, sizeOf } from "../../storage/sqlite/workers/connection/connection.ts";
 import { SCHEMA_VERSION, schemaVersion } from "../../storage/sqlite/workers/schema/schema.ts";
@@ -23,15 +21,22 @@ export async function backUpForUpgrade(
   configuration: Configuration,
   on: Dependencies,
 ): Promise<boolean> {
-  const providers = storingProviders(configuration);
-  const other = providers.find((it) => it.type !== "sqlite");
+  const other = storingProviders(configuration).find((it) => it.type !== "sqlite");
   if (other !== undefined) {
     throw new Error(
       `provider ${other.name} is of type ${other.type}, and the setup backs up only SQLite; ` +
         "upgrade by hand, as reference/by-hand.md of the manual says",
     );
   }
-  for (const provider of providers.filter((it) => it.type === "sqlite")) {
+  return await backUpSqlite(configuration, on);
+}
+
+/** The owner has said that the other providers have a backup. */
+export async function backUpSqlite(
+  configuration: Configuration,
+  on: Dependencies,
+): Promise<boolean> {
+  for (const provider of storingProviders(configuration).filter((it) => it.type === "sqlite")) {
     if (sizeOf(provider.filePath) > 0 && !await backUp(provider, 1, on)) return false;
   }
   return true;
@@ -39,21 +44,14 @@ export async function backUpForUpgrade(
 
 /**
  * The Debian package may be upgraded while nobody watches, and then nobody deletes its copies. So it
- * copies only a database whose schema the start will upgrade, and leaves half of the free room. It goes
- * on without a copy that it cannot make, and prints a line `unsaved WHY`.
+ * copies only a database whose schema the start will upgrade, and leaves half of the free room.
  */
 export async function backUpForPackage(
   configuration: Configuration,
   on: Dependencies,
 ): Promise<boolean> {
-  for (const provider of storingProviders(configuration)) {
-    try {
-      if (provider.type !== "sqlite") throw new Error("the package backs up only SQLite");
-      if (!isOutdated(provider.filePath) || await backUp(provider, 2, on)) continue;
-      throw new Error("saguin --backup has failed");
-    } catch (error) {
-      on.stdout(`unsaved ${visible(`provider ${provider.name}: ${errorText(error)}`)}\n`);
-    }
+  for (const provider of storingProviders(configuration).filter((it) => it.type === "sqlite")) {
+    if (isOutdated(provider.filePath) && !await backUp(provider, 2, on)) return false;
   }
   return true;
 }

@@ -13,22 +13,42 @@ import { isReadOnly } from "../../storage/sqlite/errors/result_codes.ts";
 const LAST_EARLIER = { sqlite: 22, postgresql: 2, memory: 24 };
 
 /**
- * Data that is there but does not show its release counts too, because a needless note does less harm
- * than a missing one. Data of this release anywhere shows that the upgrade is over.
+ * The version of a provider's data. It is 0 without data, and for faults that the rest of the check
+ * reports. It is `unknown` if data is there but does not show it, and `unreached` without a server.
  */
-export async function hasEarlierData(configuration: Configuration): Promise<boolean> {
-  let found = false;
+type StoredVersion = number | "unknown" | "unreached";
+
+export async function storedVersions(
+  configuration: Configuration,
+): Promise<Map<ProviderConfiguration, StoredVersion>> {
+  const versions = new Map<ProviderConfiguration, StoredVersion>();
   for (const name of providersInUse(configuration)) {
     const provider = configuration.storage.providers.get(name)!;
-    const version = await versionOf(provider);
-    if (version !== "unknown" && version > LAST_EARLIER[provider.type]) return false;
-    found ||= version !== 0;
+    versions.set(provider, await versionOf(provider));
   }
-  return found;
+  return versions;
 }
 
-/** Returns 0 without data, and for faults that the rest of the check reports. */
-async function versionOf(provider: ProviderConfiguration): Promise<number | "unknown"> {
+/**
+ * Data that does not show its release counts as earlier, because a needless note does less harm than a
+ * missing one. Later data anywhere shows that the upgrade is over.
+ */
+export function ageOfData(
+  versions: ReadonlyMap<ProviderConfiguration, StoredVersion>,
+): "earlier" | "later" | "none" {
+  let age: "earlier" | "none" = "none";
+  for (const [{ type }, version] of versions) {
+    if (typeof version === "number" && version > LAST_EARLIER[type]) return "later";
+    if (version !== 0 && version !== "unreached") age = "earlier";
+  }
+  return age;
+}
+
+export async function hasEarlierData(configuration: Configuration): Promise<boolean> {
+  return ageOfData(await storedVersions(configuration)) === "earlier";
+}
+
+async function versionOf(provider: ProviderConfiguration): Promise<StoredVersion> {
   if (provider.type === "memory") {
     if (provider.snapshotDir === undefined) return 0;
     return await snapshotVersion(provider.snapshotDir)
@@ -49,6 +69,7 @@ async function versionOf(provider: ProviderConfiguration): Promise<number | "unk
       return !isSqlite || data.explain(error) instanceof Unreadable ? "unknown" : 0;
     }
   } catch (error) {
+    if (!isSqlite) return "unreached";
     return isReadOnly(error) ? "unknown" : 0;
   }
 }

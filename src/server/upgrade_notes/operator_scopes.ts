@@ -4,6 +4,7 @@ import type { PasswordFile } from "../../auth/password_file.ts";
 import { ACTIONS, ALL, DELETING_ACTIONS, EVERYTHING, scopesAllow } from "../../auth/scopes.ts";
 import { ENVIRONMENT_LOGIN } from "../../config/table/key.ts";
 import { forShell } from "../../platform/text/for_shell.ts";
+import { hasWaitingScopes, isVersionKept } from "./kept_version.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
 
 /** These scopes allow what an operator without scopes may do. */
@@ -11,12 +12,17 @@ const READING = "/metrics,/v1,/api";
 
 export function* withoutScopesNotes(site: UpgradeSite): Iterable<UpgradeNote> {
   for (const { file, credentials } of filesOfActing(site)) {
-    const names = [...credentials].flatMap(([name, { scopes }]) => scopes ? [] : name);
+    const names = [...credentials].flatMap(([name, { scopes }]) =>
+      scopes || hasWaitingScopes(file, name) ? [] : name
+    );
     if (names.length === 0) continue;
+    // With the package's kept executable, `--passwd` waits with that scope by itself.
+    const caution = isVersionKept()
+      ? ""
+      : `. saguin 0.9.0 does not start with the scope ${ALL}, so write it last, or write ` +
+        `${EVERYTHING}, which also allows publishing and managing users`;
     const loss = `The operators of ${file} without scopes may still read, but change nothing: ` +
-      `${names.join(", ")}. Give ${READING} to one who only reads. saguin 0.9.0 does not start ` +
-      `with the scope ${ALL}, so write it last, or write ${EVERYTHING}, which also allows ` +
-      "publishing and managing users";
+      `${names.join(", ")}. Give ${READING} to one who only reads${caution}`;
     const run = "run with this release's saguin";
     if (!servesClients(site.configuration, file)) {
       yield { loss, how: run, line: names.map((name) => command(file, name, ALL)).join("\n") };

@@ -56,8 +56,12 @@ export function edit(machine: Machine, path: string, from: string | RegExp, to: 
   machine.write(path, text.replace(from, to));
 }
 
-/** Installs the archive's files with dpkg and the package's own scripts. */
-export async function installPackage(machine: Machine): Promise<void> {
+/**
+ * Packs an archive's files with the package's scripts, and returns the path of the package.
+ * @param source the tree that has those scripts
+ */
+export async function pack(machine: Machine, version: string, archive = DOWNLOAD, source = CLONE) {
+  const path = `/tmp/saguin_${version}_all.deb`;
   await machine.run(
     `cd "$1"; tree=/tmp/package
     install -D saguin $tree/usr/bin/saguin
@@ -66,11 +70,19 @@ export async function installPackage(machine: Machine): Promise<void> {
     install -D -m 644 -t $tree/usr/share/saguin saguin.yaml cgroup.sh
     install -D -t $tree/DEBIAN "$2"/packaging/debian/p*
     install -d $tree/etc/saguin
-    printf 'Package: saguin\\nVersion: 1\\nArchitecture: all\\nMaintainer: a\\nDescription: b\\n' >$tree/DEBIAN/control
-    dpkg-deb -Znone --build $tree && dpkg -i $tree.deb && rm -r $tree*`,
-    DOWNLOAD,
-    CLONE,
+    printf 'Package: saguin\\nVersion: %s\\nArchitecture: all\\nMaintainer: a\\nDescription: b\\n' "$3" >$tree/DEBIAN/control
+    dpkg-deb -Znone --build $tree "$4" && rm -r $tree`,
+    archive,
+    source,
+    version,
+    path,
   );
+  return path;
+}
+
+/** Installs the archive's files with dpkg and the package's own scripts. */
+export async function installPackage(machine: Machine): Promise<void> {
+  await machine.run(`dpkg -i "$1" && rm "$1"`, await pack(machine, "1"));
   await eventually(machine, `saguin --health ${CONFIG}`);
 }
 

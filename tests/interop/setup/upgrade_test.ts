@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DOWNLOAD, Machine } from "../../packaging/setup/machine.ts";
-import { hasHistory, LAST_RELEASE, releasedCommand } from "../../support/releases.ts";
+import { hasHistory } from "../../support/releases.ts";
+import { bootWithRelease, OLD_DOWNLOAD } from "./released.ts";
 import {
   CONFIG,
   edit,
@@ -88,7 +89,7 @@ function unpackPackage(machine: Machine, version: string) {
   return machine.run(
     `mkdir /root/tree; cd /root/tree; mkdir DEBIAN
     dpkg -L saguin | tail -n +2 | tar -cf - --no-recursion -T - 2>/dev/null | tar -xf -
-    for name in postinst prerm postrm; do cp /var/lib/dpkg/info/saguin.$name DEBIAN/$name; done
+    for name in preinst postinst prerm postrm; do cp /var/lib/dpkg/info/saguin.$name DEBIAN/$name; done
     dpkg -s saguin | sed "/^Status/d; s/^Version.*/Version: $1/" >DEBIAN/control
     TMPDIR=/root dpkg-deb -Znone --build . ../next.deb; cd ..; rm -r tree; dpkg --unpack next.deb`,
     version,
@@ -120,7 +121,9 @@ Deno.test("the package says that its new version does not start, and how to go b
   await using machine = await Machine.boot();
   await installPackage(machine);
   await unpackPackage(machine, "2");
-  await machine.run(`systemctl stop saguin; ${MIGRATION}`);
+  await machine.run(`install -D "$1/saguin" /opt/saguin`, DOWNLOAD);
+  spoilArchive(machine, ":");
+  await machine.run(`install "$1/saguin" /usr/bin/saguin`, DOWNLOAD);
   assert.match(
     await machine.run("dpkg --configure saguin"),
     /version 2 does not start.*sudo dpkg -i saguin_1_all.deb.*--restore/s,
@@ -139,15 +142,17 @@ Deno.test("the package leaves the old broker running until the new version passe
   const old = await pid();
   await unpackPackage(machine, "2");
   edit(machine, CONFIG, "page_size:", "page_sise:");
-  const { code, said } = await machine.attempt("dpkg --configure saguin");
-  assert.match(said, /page_sise.*the old broker goes on.*sudo dpkg -i saguin_1_all.deb/s);
-  assert.deepEqual([code, await pid()], [1, old]);
+  const said = await machine.run("dpkg --configure saguin");
+  assert.match(said, /page_sise.*goes on with the earlier version.*sudo saguin-setup\n/s);
+  assert.equal(await pid(), old);
 
+  // The next upgrade finishes this one too.
   edit(machine, CONFIG, "page_sise:", "page_size:");
-  await machine.run(commandsIn(said)[0]);
+  await unpackPackage(machine, "3");
+  await machine.run("dpkg --configure saguin");
   assert.notEqual(await pid(), old);
   // The schema stays as it is, so the old version needs no backup.
-  await machine.run("test ! -e /var/lib/saguin/before-upgrade");
+  await machine.run("test ! -e /var/lib/saguin/before-upgrade; test ! -e /usr/libexec/saguin");
 });
 
 /** Lets the real broker upgrade the data and get ready, but no client in. Then the service fails. */
@@ -161,12 +166,9 @@ for (const kind of ["package", "archive"]) {
     name: `the ${kind}'s way back brings the last release back from upgraded data`,
     ignore: !hasHistory(),
     async fn() {
-      const cache = Deno.env.get("DENO_DIR") ?? `${Deno.env.get("HOME")}/.cache/deno`;
-      const released = releasedCommand(LAST_RELEASE).map((word) => `'${word}'`).join(" ");
-      await using machine = await Machine.boot(Deno.realPathSync(cache));
+      await using machine = await bootWithRelease();
       await machine.run(`install -D "$1/saguin" /opt/saguin`, DOWNLOAD);
-      await machine.run(`mkdir -m 1777 /tmp/deno; ln -s "$1/npm" "$1/remote" /tmp/deno`, cache);
-      const old = `#!/bin/sh\nDENO_DIR=/tmp/deno exec ${released} "$@"\n`;
+      const old = machine.read(`${OLD_DOWNLOAD}/saguin`);
       machine.write(`${DOWNLOAD}/saguin`, old);
       await installPackage(machine);
       await machine.run("mosquitto_pub -q 1 -r -t a -m before");
