@@ -32,7 +32,8 @@ export function removeUser(text: string, user: string): Edited {
   return { text: text.split("\n").filter((_, at) => !gone.has(at)).join("\n") };
 }
 
-export function setScope(text: string, user: string, scope: string): Edited {
+/** If `scope` is undefined, the user is left without scopes. */
+export function setScope(text: string, user: string, scope: string | undefined): Edited {
   const found = linesOf(text, user);
   if (found.length === 0) return { fault: noSuchUser(user) };
   if (found.length > 1) return { fault: onSeveralLines(user, found) };
