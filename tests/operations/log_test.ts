@@ -14,7 +14,7 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { OperationsHouse } from "./house.ts";
 
-Deno.test("the log is standard output alone: nothing on standard error, no file of its own", async () => {
+Deno.test("the log is standard output alone: only the banner on standard error, no file of its own", async () => {
   const place = temporaryPlace();
   const configuration = `${place.directory}/saguin.yaml`;
   Deno.writeTextFileSync(configuration, configurationText(place));
@@ -32,7 +32,7 @@ Deno.test("the log is standard output alone: nothing on standard error, no file 
       log += text;
     }
     assert.equal((await child.status).code, 0);
-    assert.equal(await errors, "");
+    assert.match(await errors, /^\nsaguin \S+ is running.*\n( {2}\S.*\n)+To let other .*\n\n$/);
     const lines = log.trimEnd().split("\n");
     assert.ok(lines.length > 3);
     for (const line of lines) {
