@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import * as fc from "fast-check";
-import { BrokenFreeList, wipeClosedFile } from "../../../src/storage/sqlite/wiping/file_remains.ts";
+import {
+  BrokenFreeList,
+  FileRemains,
+  FIRST_WIPED_PAGE,
+  wipeClosedFile,
+} from "../../../src/storage/sqlite/wiping/file_remains.ts";
 import { filesWith } from "./markers.ts";
 
 const DEVICES = 8;
@@ -105,4 +110,18 @@ Deno.test("a wipe writes nothing if the list of free pages does not add up", () 
   Deno.writeFileSync(place.path, garbled);
   assert.throws(() => wipeClosedFile(place.path), BrokenFreeList);
   assert.deepEqual(Deno.readFileSync(place.path), garbled);
+});
+
+Deno.test("a search ends although the file has shrunk meanwhile", () => {
+  using place = temporaryDatabase();
+  open(place.path, "PRAGMA page_size=512; PRAGMA auto_vacuum=2").close();
+  withFreePages(place.path);
+  using file = Deno.openSync(place.path);
+  const remains = new FileRemains(file);
+  {
+    using database = open(place.path);
+    database.exec("PRAGMA incremental_vacuum");
+  }
+  assert.ok(file.statSync().size < remains.pages * remains.pageSize);
+  for (let next = FIRST_WIPED_PAGE; next <= remains.pages;) next = remains.search(next, []);
 });

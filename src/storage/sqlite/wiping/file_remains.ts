@@ -38,7 +38,7 @@ export class BrokenFreeList extends Error {
  */
 export class FileRemains {
   readonly pageSize: number;
-  readonly pages: number;
+  pages: number;
   /** The trunk pages of the free list that have remains. */
   readonly staleTrunks: number[] = [];
   readonly #usable: number;
@@ -63,6 +63,9 @@ export class FileRemains {
 
   /** Reads one piece from the page `from` on, adds the pages with remains to `found`, and returns the next. */
   search(from: number, found: number[]): number {
+    // A vacuum may have shortened the file since the construction.
+    this.pages = Math.min(this.pages, Math.floor(this.file.statSync().size / this.pageSize));
+    if (from > this.pages) return from;
     const count = Math.min(PIECE_BYTES / this.pageSize, this.pages + 1 - from);
     const piece = this.#read(this.#positionOf(from), count * this.pageSize);
     for (let i = 0; i < count; i++) {
