@@ -2,6 +2,7 @@ import type { Acl } from "../../auth/acl/acl.ts";
 import type { UserEntry } from "../../auth/acl/file/document.ts";
 import { isAmqp, listenersOfClients, usesVariables } from "../../config/closed_listeners.ts";
 import type { Configuration, MqttListenerConfiguration } from "../../config/configuration.ts";
+import { storedAmqpOwners } from "./amqp_owners.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
 
 /** 0.9.0 admitted everybody at an MQTT listener without logins. It refused to start any other. */
@@ -27,11 +28,7 @@ export function* anonymousRoleNotes(
   { configuration, credentials: { acl } }: UpgradeSite,
 ): Iterable<UpgradeNote> {
   if (acl === undefined) return;
-  const byAssignments = Map.groupBy(
-    listenersOfClients(configuration).filter((it) => admittedNameless(it, configuration)),
-    (listener) => acl.at(isAmqp(listener) ? undefined : listener.name),
-  );
-  for (const [rights, listeners] of byAssignments) {
+  for (const [rights, listeners] of namelessListeners(configuration, acl)) {
     const entry = entryOfAll(rights);
     if (rights.document.anonymous !== undefined || entry === undefined) continue;
     const { clientIds, limits, pattern } = entry;
@@ -49,6 +46,36 @@ export function* anonymousRoleNotes(
         }}`,
     };
   }
+}
+
+/** What such clients have bound routes with their rights, even if no listener admits them any more. */
+export async function anonymousBindingNotes(
+  { configuration, credentials: { acl } }: UpgradeSite,
+): Promise<UpgradeNote[]> {
+  if (configuration.amqp === undefined || acl === undefined) return [];
+  const entry = entryOfAll(acl);
+  if (acl.document.anonymous !== undefined || entry === undefined) return [];
+  // `anonymousRoleNotes` then gives the line.
+  if (namelessListeners(configuration, acl).has(acl)) return [];
+  const { declared, bound } = await storedAmqpOwners(configuration);
+  const routing = [...bound, ...declared.filter(({ passesOn }) => passesOn)];
+  if (!routing.some(({ owner }) => owner === "")) return [];
+  return [{
+    loss:
+      "Stored bindings and dead-letter routes that clients without a name once made no longer " +
+      `get the roles of "${entry.pattern.text}", so their queues miss messages. The line below ` +
+      "lets nobody log in",
+    how: `add to the top level of ${acl.document.file}`,
+    line: `anonymous: ${JSON.stringify(entry.roles.map(({ name }) => name))}`,
+  }];
+}
+
+/** Groups the listeners that admitted clients without a name by the assignments that hold there. */
+function namelessListeners(configuration: Configuration, acl: Acl) {
+  return Map.groupBy(
+    listenersOfClients(configuration).filter((it) => admittedNameless(it, configuration)),
+    (listener) => acl.at(isAmqp(listener) ? undefined : listener.name),
+  );
 }
 
 function entryOfAll({ document }: Acl): UserEntry | undefined {

@@ -1,5 +1,9 @@
 import { amqpRightsNotes } from "./amqp_rights.ts";
-import { anonymousListenerNotes, anonymousRoleNotes } from "./anonymous_clients.ts";
+import {
+  anonymousBindingNotes,
+  anonymousListenerNotes,
+  anonymousRoleNotes,
+} from "./anonymous_clients.ts";
 import { databasePasswordNotes } from "./database_password.ts";
 import { defaultAddressNotes } from "./default_address.ts";
 import { emptyRolesNotes } from "./empty_roles.ts";
@@ -16,6 +20,7 @@ export const NOTE_FINDERS: readonly NoteFinder[] = [
   defaultAddressNotes,
   anonymousListenerNotes,
   anonymousRoleNotes,
+  anonymousBindingNotes,
   importedGuestNotes,
   amqpRightsNotes,
   emptyRolesNotes,

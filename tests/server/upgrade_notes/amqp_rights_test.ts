@@ -8,7 +8,7 @@ import { freePort } from "../../support/ports.ts";
 import { hasHistory, LAST_RELEASE, releasedCommand } from "../../support/releases.ts";
 import { WireClient } from "../../support/wire.ts";
 import { amqpNotes, followAmqpNotes } from "./amqp_site.ts";
-import { earlierPlace } from "./site.ts";
+import { checkedNotes, earlierPlace } from "./site.ts";
 
 const CONNECT = "{broker: amqp, allow: [connect]}";
 const WIDE = '{amqp: "*", allow: [configure, write, read]}';
@@ -36,6 +36,7 @@ async function earlierSite(files: Files) {
   return {
     broker,
     logIn,
+    configure: (files: Files) => broker.configure(siteText(files, port)),
     follow: () => followAmqpNotes(broker.configurationPath, `${broker.directory}/acl.yaml`),
     upgrade() {
       broker.command = undefined;
@@ -139,6 +140,27 @@ Deno.test(
     await assert.rejects(site.logIn("gone"));
   },
 );
+
+Deno.test("a binding from before the site had logins goes on routing", { ignore }, async () => {
+  await using site = await earlierSite({});
+  using nameless = await site.logIn("guest");
+  await nameless.declare("orders", { durable: true });
+  const acl = `roles: {app: [${CONNECT}, ${WIDE}]}\nusers: {"*": [app]}\n`;
+  const linesWith = async (acl: string) => {
+    site.configure({ users: ["app"], acl });
+    const { notes } = await checkedNotes(site.broker.configurationPath);
+    return notes.filter(({ loss }) => /without a name/.test(loss)).map(({ line }) => line);
+  };
+  assert.deepEqual(await linesWith(acl), []);
+  await nameless.call(amqp.queueBind(1, "orders", "amq.fanout"), "bind-ok");
+  const lines = await linesWith(acl);
+  assert.deepEqual(lines, ['anonymous: ["app"]']);
+  assert.deepEqual(await linesWith(acl + lines[0]), []);
+  await site.upgrade();
+  using app = await site.logIn("app");
+  await app.send(amqp.publish(1, "amq.fanout", "", "order"));
+  assert.deepEqual(await app.drain("orders"), ["order"]);
+});
 
 Deno.test("the retired key ends the notes with refuse, and fails the check beside them with grant", async () => {
   const place = earlierPlace();
