@@ -24,14 +24,14 @@ run_check() {
   return $upgrade_status
 }
 
-# The old executable knows best, since a site may store nothing.
+# If a site stores nothing, only the old executable can tell.
 loses_rights() (
-  if [ -z "$1" ]; then
-    [ "$(fact upgrade_data "$WORK/said")" = earlier ]
-  else
-    unset SAGUIN_CACHE
-    if "$1" --setup-step has-no-implicit-rights >/dev/null 2>&1; then exit 1; fi
-  fi
+  [ "$(fact upgrade_data "$WORK/said")" != earlier ] || exit 0
+  [ -n "$1" ] || exit 1
+  unset SAGUIN_CACHE
+  # The old package may have deleted its unpacked files, which must not come back in root's home.
+  if [ "$1" = "$KEPT" ]; then export SAGUIN_CACHE=/usr/lib/saguin; fi
+  if "$1" --setup-step has-no-implicit-rights >/dev/null 2>&1; then exit 1; fi
 )
 
 die_of_check() {

@@ -1,6 +1,8 @@
 /** What earlier releases stored in PostgreSQL, under the broker as its users run it. */
 import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
+import { loadConfiguration } from "../../../src/config/load.ts";
+import { hasEarlierData } from "../../../src/server/upgrade_notes/earlier_data.ts";
 import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema/schema.ts";
 import { BrokerProcess, runToEnd } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
@@ -36,7 +38,10 @@ for (const { commit, schema, folder } of RELEASES.slice(1)) {
     const checked = await runToEnd(["--check-config", path, "--strict"]);
     assert.doesNotMatch(checked.stdout, /will not start|not read/, checked.stdout + checked.stderr);
     assert.equal(checked.code, 0, checked.stderr);
+    const { configuration } = loadConfiguration(path);
+    assert.equal(await hasEarlierData(configuration), released <= 2);
     await using broker = await BrokerProcess.start(contents.configuration);
+    assert.equal(await hasEarlierData(configuration), false);
     if (released < SCHEMA_VERSION) {
       await broker.line(new RegExp(`storage is upgraded.* from=${released} to=${SCHEMA_VERSION} `));
     }

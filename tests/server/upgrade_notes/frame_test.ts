@@ -8,7 +8,7 @@ import { openDatabase } from "../../../src/storage/sqlite/file/open_database.ts"
 import { SCHEMA_VERSION } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import { type Place, temporaryPlace } from "../../support/broker_process.ts";
 import { LAST, unpacked } from "../../upgrade/files.ts";
-import { earlierPlace, notesIn } from "./site.ts";
+import { checkedNotes, earlierPlace, notesIn } from "./site.ts";
 
 function isEarlier({ directory }: Place, provider: string): Promise<boolean> {
   const file = `${directory}/saguin.yaml`;
@@ -59,4 +59,19 @@ Deno.test("a kind of note that cannot be worked out says so, and hides no other"
   assert.match(unknown.loss, /cannot tell: no access/);
   assert.equal(note.line, "a:\n  b: c");
   assert.ok(!report.includes("\x1b"));
+});
+
+Deno.test("notes alone pass the check, and a check that fails prints them too", async () => {
+  const { directory, database } = earlierPlace();
+  const file = `${directory}/saguin.yaml`;
+  for (const [more, code] of [["", 0], ["operations: {password_file: missing},", 1]] as const) {
+    Deno.writeTextFileSync(
+      file,
+      `broker: {${more} mqtt: {listen: {tcp: {address: ":1883"}}},
+        storage: {default: a, providers: {a: {type: sqlite, file_path: ${database}}}}}\n`,
+    );
+    const checked = await checkedNotes(file);
+    assert.equal(checked.code, code, checked.stderr);
+    assert.ok(checked.notes.some(({ line }) => line === "allow_anonymous: true"), checked.stderr);
+  }
 });
