@@ -53,6 +53,7 @@ export const IMPORTED_AT_START = [
   "src/server/services/amqp.ts",
   "src/server/services/backups.ts",
   "src/server/services/http.ts",
+  "src/server/upgrade_notes/notes_for_check.ts",
   "src/server/warnings/for_check.ts",
   "src/storage/backup/worker.ts",
   "src/storage/postgresql/postgresql_provider.ts",
