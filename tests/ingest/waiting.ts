@@ -34,7 +34,7 @@ export async function assertWaits(site: Site, t: Deno.TestContext): Promise<void
     undefined,
     (folder) => {
       const operators = Deno.readTextFileSync(`${folder}/operators`);
-      const sender = operators.split("\n")[0].replace("operator:", "sender:");
+      const sender = `sender:${operators.split(":")[1]}`;
       Deno.writeTextFileSync(`${folder}/operators`, `${operators}${sender}:/v1/actions/publish\n`);
       return [executable()];
     },
