@@ -1,5 +1,6 @@
 /** A reload applies a first ACL file to everybody who is there, or it applies nothing. */
 import assert from "node:assert/strict";
+import { SignJWT } from "jose";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { askAt } from "../http/gateway.ts";
@@ -73,6 +74,39 @@ Deno.test("a first ACL file limits connected clients, stored sessions, Wills and
   await rabbit.send(amqp.get(1, "mine"));
   assert.equal((await rabbit.expect("channel.close")).code, 403);
   assert.equal(await overHttp(), 403);
+});
+
+Deno.test("a token's user whom a first ACL file forgets keeps its waiting messages", async () => {
+  const secret = "0123456789abcdef0123456789abcdef";
+  const config = { provider: "sqlite", broker: `auth: {jwt: {secret: "${secret}"}}` } as const;
+  const users = ["office"];
+  await using site = await Guarded.start({ users }, config);
+  const password = await new SignJWT({ sub: "valve" }).setProtectedHeader({ alg: "HS256" })
+    .setExpirationTime("1h").sign(new TextEncoder().encode(secret));
+  const login = {
+    clientId: "valve",
+    user: "valve",
+    password,
+    cleanStart: false,
+    properties: { sessionExpiry: 3_600 },
+  };
+  using online = await WireClient.connected(site.broker.port, { ...login, clientId: "online" });
+  {
+    using valve = await WireClient.connected(site.broker.port, login);
+    await site.subscribe(valve, "valve/#");
+  }
+  await site.broker.line(/a client disconnected.*valve/);
+  using office = await site.client("office");
+  await site.publish(office, "valve/set", "close");
+
+  const forgetful = { users, acl: acl({ office: EVERYTHING }) };
+  site.broker.configure((place) => configuration(place, forgetful, config));
+  await site.reload(forgetful);
+  assert.doesNotMatch(site.broker.lines.join("\n"), /rights that were taken away/);
+  await site.reload({ users, acl: acl({ office: EVERYTHING, valve: EVERYTHING }) });
+  using valve = await WireClient.connected(site.broker.port, login);
+  assert.equal((await valve.expect("publish")).topic, "valve/set");
+  await site.subscribe(online, "valve/#");
 });
 
 Deno.test("an imported AMQP user does not get the roles that a first ACL file gives its name", async () => {

@@ -23,7 +23,7 @@ export class SessionAccess {
     login: Login | undefined,
   ) {
     this.#client = control.client(user, clientId, login?.listener, login);
-    this.#wasListed = this.rules.listed;
+    this.#wasListed = this.#isInAclFile;
   }
 
   get rules(): ClientRules {
@@ -32,8 +32,13 @@ export class SessionAccess {
 
   /** True if the ACL file listed the user earlier in this session, and no longer does. */
   get removed(): boolean {
-    this.#wasListed ||= this.rules.listed;
+    this.#wasListed ||= this.#isInAclFile;
     return this.#wasListed && !this.rules.listed;
+  }
+
+  /** Without a file everybody counts as listed, but a first file that omits a user removes nobody. */
+  get #isInAclFile(): boolean {
+    return this.control.acl !== undefined && this.rules.listed;
   }
 
   get rates(): PublishRates {
