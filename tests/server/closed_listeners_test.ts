@@ -1,5 +1,7 @@
 /** A listener that faces the network without logins. */
 import assert from "node:assert/strict";
+import * as amqp from "../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../amqp/support/client.ts";
 import { command } from "../cli/checked.ts";
 import { Reason } from "../../src/broker/refusals/reason.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
@@ -54,4 +56,18 @@ Deno.test("a consent that was written for the loopback does not open the network
   broker.configure(withSecond(`address: "127.0.0.1:${port}", allow_anonymous: true`));
   await broker.reload();
   assert.equal(await connack(port), Reason.BadUserNameOrPassword);
+});
+
+Deno.test("the log does not blame the password of an AMQP client at a closed listener", async () => {
+  const port = freePort();
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, {
+      provider: "sqlite",
+      broker: `amqp: {listen: {tcp: {address: ":${port}"}}}`,
+    })
+  );
+  await broker.line(/listening for AMQP/);
+  using client = await AmqpClient.open(port);
+  await client.send(amqp.HEADER, amqp.startOk({ user: "anna", password: "right" }));
+  assert.match(await broker.line(/refused an AMQP login/), /neither logins nor allow_anonymous/);
 });

@@ -53,10 +53,11 @@ export class ListenerLogins implements Access {
         : refused === "unavailable"
         ? refused
         : "wrong";
+      const { loginSources, admitsNobody } = this.listener;
       return {
         admitted: false,
         why,
-        ...(why === "busy" || this.listener.loginSources) && { cause },
+        ...(why === "busy" || loginSources || admitsNobody) && { cause },
       };
     }
     if (rightsSize(who.rights) > MOST_AMQP_RIGHTS_SIZE) {
