@@ -6,7 +6,7 @@ import type { ReadFile } from "../../config/named_files.ts";
 export interface UpgradeNote {
   /** Who may lose what. One or more sentences, without the last full stop. */
   readonly loss: string;
-  /** Completes "To keep that, ", such as `add to the role tasks in /etc/saguin/acl.yaml` or `run`. */
+  /** Completes "To prevent that, ", such as `add to the role tasks in /etc/saguin/acl.yaml` or `run`. */
   readonly how: string;
   /** What to write or run, exactly. It may have several lines. */
   readonly line: string;

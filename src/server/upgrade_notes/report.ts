@@ -12,7 +12,7 @@ export async function upgradeReport(site: UpgradeSite, finders = NOTE_FINDERS): 
   for (const find of finders) {
     try {
       for (const { loss, how, line } of await find(site)) {
-        report += `upgrade: ${visible(loss)}.\n  To keep that, ${visible(how)}:\n`;
+        report += `upgrade: ${visible(loss)}.\n  To prevent that, ${visible(how)}:\n`;
         for (const each of line.split("\n")) report += `    ${visible(each)}\n`;
       }
     } catch (error) {
