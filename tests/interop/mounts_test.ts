@@ -86,7 +86,10 @@ Deno.test("--passwd adds and deletes a user in a file that is a mount of its own
 
 Deno.test("a host name binds each of its addresses that this machine has", async () => {
   await using broker = await BrokerProcess.start(
-    (place) => configurationText(place, { listen: `tcp: {address: "gateway:${place.port}"}` }),
+    (place) =>
+      configurationText(place, {
+        listen: `tcp: {address: "gateway:${place.port}", allow_anonymous: true}`,
+      }),
     undefined,
     (directory) => {
       // 192.0.2.1 is reserved for documentation, so no machine has that address.
