@@ -34,7 +34,7 @@ Deno.test("an operator gets 503 while too many passwords wait", async () => {
     { fields } as RequestHead,
     "/api/overview",
     { kind: "tcp", certificate: undefined },
-    new PasswordFile("operators", new Map(), false),
+    { operators: new PasswordFile("operators", new Map(), false), staysOpen: () => false },
     new PasswordChecker({ checks: 0 }),
   );
   assert.equal(!decision.served && decision.status, 503);

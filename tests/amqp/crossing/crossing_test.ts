@@ -330,6 +330,7 @@ Deno.test("the ACL is asked for the AMQP login: a crossing it denies is 403, and
   const findings = new Findings();
   const file = new TextEncoder().encode(
     "roles:\n  r:\n    - {topic: allowed/#, allow: [write]}\n" +
+      "    - {amqp: all, allow: [configure, write, read]}\n" +
       "    - {topic: '#', allow: [read]}\nusers:\n  anna: [r]\n",
   );
   const { configuration, broker } = house.house;
