@@ -38,7 +38,7 @@ class Reloaded implements AsyncDisposable {
     let first!: Files;
     let second!: Files;
     const broker = await BrokerProcess.start((place) => {
-      // Which files are read was settled at the start: what the second one names is not even there.
+      // Only the ACL file can change its path at a reload, so the other new paths need not exist.
       const text = (level: "info" | "error", origin: string, elsewhere = "") =>
         configurationText(place, {
           provider: "memory",
@@ -55,7 +55,7 @@ class Reloaded implements AsyncDisposable {
         }).replace(
           "  mqtt:\n",
           `  mqtt:\n    password_file: ${place.directory}/users${elsewhere}\n` +
-            `    acl_file: ${place.directory}/acl${elsewhere}\n`,
+            `    acl_file: ${place.directory}/acl\n`,
         );
       const own = authority.issue({ commonName: "b", dns: ["localhost"] });
       const next = newAuthority.issue({ commonName: "b", dns: ["localhost"] });
