@@ -83,7 +83,11 @@ export class OperationsHouse implements AsyncDisposable {
     }, SCRAPE_MS);
     const router = new Router(routes, new PasswordChecker(), log);
     this.#listener.serve((request, peer) =>
-      router.answer(request, peer, { name: "tcp", operators: () => undefined })
+      router.answer(request, peer, {
+        name: "tcp",
+        operators: () => undefined,
+        staysOpen: () => true,
+      })
     );
   }
 

@@ -5,7 +5,7 @@ import { addOlderTopics } from "../../src/operations/topics/older_topics.ts";
 import { SeenTopics } from "../../src/operations/topics/seen.ts";
 import { countMove } from "../../src/operations/v1/channels/seek_counts.ts";
 import { lost } from "../../src/storage/logs/erased.ts";
-import { Guarded } from "../support/guarded.ts";
+import { Guarded, SECRET } from "../support/guarded.ts";
 import { ask } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
@@ -34,12 +34,16 @@ Deno.test("a session and a group say that they wait for a right, until they have
     });
   await using guarded = await Guarded.start(
     { users: ["solo", "member", "writer"], acl: acl("log/#") },
-    { broker: `operations: {listen: {tcp: {address: "127.0.0.1:${where.port}"}}}` },
+    {
+      broker:
+        `operations: {password_file: admins, listen: {tcp: {address: "127.0.0.1:${where.port}"}}}`,
+    },
   );
+  const login = { authorization: `Basic ${btoa(`operator:${SECRET}`)}` };
   const waits = (expected: string) =>
     until(`the waits ${expected}`, async () => {
       const lists = ["consumers/list?sort=reader", "overview/groups"].map(async (route) =>
-        JSON.parse((await ask(where, `/v1/operations/${route}`)).body).rows
+        JSON.parse((await ask(where, `/v1/operations/${route}`, login)).body).rows
       );
       const rows = (await Promise.all(lists)).flat();
       return JSON.stringify(rows.map((row) => row.waits_for_right_at)) === expected;
