@@ -10,7 +10,9 @@ export function earlierPlace(): Place {
 
 /** Returns the notes in an output of the check, the setup or the package. */
 export function notesIn(output: string): { loss: string; how: string; line: string }[] {
-  const notes = output.matchAll(/^upgrade: (.*)\n(?: {2}To prevent that, (.*):\n((?: {4}.*\n)+))?/gm);
+  const notes = output.matchAll(
+    /^upgrade: (.*)\n(?: {2}To prevent that, (.*):\n((?: {4}.*\n)+))?/gm,
+  );
   return Array.from(notes, ([, loss, how = "", lines = ""]) => ({
     loss,
     how,
