@@ -7,7 +7,12 @@ import type {
   MqttListenerConfiguration,
   OperationsConfiguration,
 } from "../config/configuration.ts";
-import { admitsNobody, isAmqp, listenersOfClients } from "../config/closed_listeners.ts";
+import {
+  aclSectionOf,
+  admitsNobody,
+  listenersOfClients,
+  namesEveryClient,
+} from "../config/closed_listeners.ts";
 import type { Findings } from "../config/yaml/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { Acl } from "./acl/acl.ts";
@@ -93,9 +98,8 @@ function* readUsers(
 }
 
 /** A password file that clients log in with cannot have scopes, even if operators use it too. */
-export function servesClients({ mqtt, amqp, http }: Configuration, file: string): boolean {
-  return [...mqtt.listeners, ...amqp?.listeners ?? [], ...http?.listeners ?? []]
-    .some(({ passwordFile }) => passwordFile === file);
+export function servesClients(configuration: Configuration, file: string): boolean {
+  return listenersOfClients(configuration).some(({ passwordFile }) => passwordFile === file);
 }
 
 /** Whether a certificate or a trusted proxy can identify a client without a password. */
@@ -136,13 +140,10 @@ export function listenersWithoutRoles(
   acl: Acl | undefined,
 ): readonly MqttListenerConfiguration[] {
   if (acl === undefined) return [];
-  return listenersOfClients(configuration).filter((listener) => {
-    // The assignments of a listener in the ACL file do not apply to AMQP.
-    const name = isAmqp(listener) ? undefined : listener.name;
-    const needsName = listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
-      !listener.ignoresProvedName;
-    return listener.allowAnonymous && !needsName && acl.at(name).document.anonymous === undefined;
-  });
+  return listenersOfClients(configuration).filter((listener) =>
+    listener.allowAnonymous && !namesEveryClient(listener) &&
+    acl.at(aclSectionOf(listener)).document.anonymous === undefined
+  );
 }
 
 /**

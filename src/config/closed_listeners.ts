@@ -23,7 +23,18 @@ export function admitsNobody(listener: MqttListenerConfiguration): boolean {
     (listener.tls?.clientCaFile === undefined || listener.ignoresProvedName === true);
 }
 
-export function isAmqp({ path }: Pick<MqttListenerConfiguration, "path">): boolean {
+/** Returns the name of the listener's section in the ACL file, which has none for AMQP listeners. */
+export function aclSectionOf(listener: MqttListenerConfiguration): string | undefined {
+  return isAmqp(listener) ? undefined : listener.name;
+}
+
+/** Returns true if every client gets its name from its certificate. */
+export function namesEveryClient(listener: MqttListenerConfiguration): boolean {
+  return listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
+    !listener.ignoresProvedName;
+}
+
+function isAmqp({ path }: Pick<MqttListenerConfiguration, "path">): boolean {
   return path.startsWith("broker.amqp.");
 }
 

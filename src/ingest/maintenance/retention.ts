@@ -62,10 +62,10 @@ export class IngestRetention {
     this.#everyMs = Math.max(SHORTEST_SWEEP_MS, shortest);
   }
 
-  /** The first run can take minutes if the retention period was shortened. */
   /** Settles when the sweep that `takeOver` has begun is over. */
   firstSweep: Promise<void> = Promise.resolve();
 
+  /** The first run can take minutes if the retention period was shortened. */
   start(): void {
     this.#dueAt = Infinity;
     if (this.#swept.length > 0) void this.#begin(this.#swept);

@@ -4,7 +4,7 @@
  */
 import type { Acl } from "../../auth/acl/acl.ts";
 import type { Rule } from "../../auth/acl/file/document.ts";
-import { listenersOfClients } from "../../config/closed_listeners.ts";
+import { aclSectionOf, listenersOfClients } from "../../config/closed_listeners.ts";
 import type { Configuration, MqttListenerConfiguration } from "../../config/configuration.ts";
 
 interface AclChange {
@@ -27,8 +27,7 @@ export function refuseEarlyRights(
   const written = new Set(listenersOfClients(now).map(admissionOf));
   for (const listener of listenersOfClients(next)) {
     if (written.has(admissionOf(listener))) continue;
-    // The ACL file has no sections for AMQP listeners.
-    const name = next.amqp?.listeners.some((it) => it === listener) ? undefined : listener.name;
+    const name = aclSectionOf(listener);
     const [was, is] = [before.at(name), after.at(name)];
     const gain = was !== before && is === after
       ? "its clients the roles of the other listeners"

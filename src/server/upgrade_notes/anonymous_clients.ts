@@ -1,6 +1,11 @@
 import type { Acl } from "../../auth/acl/acl.ts";
 import type { UserEntry } from "../../auth/acl/file/document.ts";
-import { isAmqp, listenersOfClients, usesVariables } from "../../config/closed_listeners.ts";
+import {
+  aclSectionOf,
+  listenersOfClients,
+  namesEveryClient,
+  usesVariables,
+} from "../../config/closed_listeners.ts";
 import type { Configuration, MqttListenerConfiguration } from "../../config/configuration.ts";
 import { storedAmqpOwners } from "./amqp_owners.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
@@ -74,7 +79,7 @@ export async function anonymousBindingNotes(
 function namelessListeners(configuration: Configuration, acl: Acl) {
   return Map.groupBy(
     listenersOfClients(configuration).filter((it) => admittedNameless(it, configuration)),
-    (listener) => acl.at(isAmqp(listener) ? undefined : listener.name),
+    (listener) => acl.at(aclSectionOf(listener)),
   );
 }
 
@@ -83,8 +88,7 @@ function entryOfAll({ document }: Acl): UserEntry | undefined {
 }
 
 function admittedNameless(listener: MqttListenerConfiguration, { auth }: Configuration): boolean {
-  const needsName = listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
-    !listener.ignoresProvedName;
   const asksEmqx = listener.loginSources?.includes("http") && auth?.http?.dialect === "emqx";
-  return !needsName && Boolean(listener.allowAnonymous || listener.lacksConsent || asksEmqx);
+  return !namesEveryClient(listener) &&
+    Boolean(listener.allowAnonymous || listener.lacksConsent || asksEmqx);
 }

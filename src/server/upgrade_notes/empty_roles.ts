@@ -1,6 +1,7 @@
 /** The note about the run-time users whose `roles: []` 0.9.0 ignored for lack of an ACL file. */
 import { storedUsers } from "../../auth/users/inspect.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { shellWord } from "../../platform/text/for_shell.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
 
 export async function emptyRolesNotes(site: UpgradeSite): Promise<UpgradeNote[]> {
@@ -22,7 +23,7 @@ export async function emptyRolesNotes(site: UpgradeSite): Promise<UpgradeNote[]>
   const login = hasOperators ? "-u OPERATOR" : "-H 'Authorization: Bearer TOKEN'";
   const command = (name: string) =>
     `curl ${login} -H 'Content-Type: application/json' ` +
-    `${changeRoute(configuration)} -d ${inQuotes(JSON.stringify({ name, roles: null }))}`;
+    `${changeRoute(configuration)} -d ${shellWord(JSON.stringify({ name, roles: null }))}`;
   return [{
     loss: `A run-time user that was given roles: [] could ${had}, and now has no rights. ` +
       `That applies to ${names.map((name) => JSON.stringify(name)).join(", ")}`,
@@ -38,12 +39,8 @@ function changeRoute({ operations }: Configuration): string {
   const listener = operations?.listeners[0];
   if (listener === undefined) return `http://127.0.0.1:9883${path}`;
   if (listener.kind === "unix") {
-    return `--unix-socket ${inQuotes(listener.socket)} localhost${path}`;
+    return `--unix-socket ${shellWord(listener.socket)} localhost${path}`;
   }
   const address = listener.address.text.replace(/^(0\.0\.0\.0|\[::\]|)(?=:\d+$)/, "127.0.0.1");
   return `${listener.tls ? "https" : "http"}://${address}${path}`;
-}
-
-function inQuotes(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
 }
