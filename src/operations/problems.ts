@@ -64,6 +64,7 @@ export class ProblemList {
       ...this.broker.context.subscriberLosses.problems(),
       ...ofUnstoredSessions(this.broker),
       ...ofChannels(this.broker, now),
+      ...ofUnerased(this.broker),
       ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
     ];
   }
@@ -192,6 +193,25 @@ function* ofUnstoredSessions({ sessions: { unstored: { size } } }: OperationsCor
   const sessions = size === 1 ? "A durable session is" : `${size} durable sessions are`;
   const text = `${sessions} not stored because storage is full, and would be lost in a crash`;
   yield warning("unstored_sessions", "", text);
+}
+
+function* ofUnerased({ providers, channels }: OperationsCore): Iterable<Problem> {
+  for (const { name, wipeObstacle } of providers.values()) {
+    if (wipeObstacle === undefined) continue;
+    const text = `Deleted data is still in the file of storage ${name}`;
+    // An error may name a path.
+    yield {
+      ...warning("not_erased", name, text),
+      namingText: `${text}: ${wipeObstacle}`,
+      alert: {},
+    };
+  }
+  for (const channel of channels) {
+    if (channel.kind !== "queue" || !channel.unresolved.showsPurged) continue;
+    const text = `Readers of queue ${channel.name} can get dead letters that were purged before ` +
+      "the upgrade. Make room or check the disk, and restart";
+    yield { ...warning("not_erased", channel.deadLetters.name, text), alert: {} };
+  }
 }
 
 function ofChannels({ channels }: OperationsCore, now: number): Problem[] {

@@ -32,6 +32,7 @@ const WORDS = new Map(Object.entries({
     "Channel % has refused publishes or readers in the last hour, for lack of an ACL rule",
   no_consumer: "An AMQP queue has messages and no consumer",
   no_worker: "Queue % has jobs and no worker",
+  not_erased: "Data that an operator deleted is still in %",
   not_salvaged: "Storage % is damaged, and is not salvaged",
   outdated_values: "Subscribers of channel % may get outdated values until a restart",
   parked: "Bridge % has parked topics that its peer keeps refusing. Check the peer's permissions",

@@ -328,6 +328,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return this.opened().wipes.request();
   }
 
+  get wipeObstacle(): string | undefined {
+    return this.deps?.wipes.obstacle;
+  }
+
   async #takeWipeStep(writes: boolean): Promise<WipeProgress> {
     const { writer, reads, queryPool, flusher } = this.opened();
     // What looks unused in a damaged file may be data that a salvage needs.

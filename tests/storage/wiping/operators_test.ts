@@ -2,6 +2,10 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout } from "node:timers/promises";
+import { StorageFailure } from "../../../src/storage/contract.ts";
+import { PURGED_DEAD_LETTERS } from "../../../src/storage/notes/broker_kinds.ts";
+import { NoteStore } from "../../../src/storage/notes/store.ts";
+import { SqliteProvider } from "../../../src/storage/sqlite/provider.ts";
 import { fill, kept, receive } from "../../../bench/support/traffic.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
@@ -18,6 +22,7 @@ import { basic } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { ProcessRig } from "../../support/process_rig.ts";
 import { hasHistory, LAST_RELEASE, releasedCommand } from "../../support/releases.ts";
+import { InProcessServer } from "../../support/server.ts";
 import { SmallDisk } from "../../support/small_disk.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -270,6 +275,42 @@ Deno.test("05 17.53 a wipe that a reader holds up spares no backup, and survives
   await site.broker.line(/deleted data is wiped/);
   assert.deepEqual(filesWith(site.database, "leaver"), []);
   assert.throws(() => Deno.statSync(`${site.database}.wipe-due`), Deno.errors.NotFound);
+});
+
+Deno.test("05 17.53 a wipe that stays held up is a problem until it is done", async () => {
+  // The pauses between the tries would add up to a minute.
+  const sqlite = class extends SqliteProvider {
+    constructor(given) {
+      const after = (ms, run) => given.timers.after(Math.min(ms, 200), run);
+      super({ ...given, timers: { after } });
+    }
+  };
+  await using server = await InProcessServer.start({ channels: CHANNELS, sqlite });
+  const problemsAre = (count: number) =>
+    until(`${count} problems`, async () => {
+      await server.time.pass(10_000);
+      return (await server.problems("not_erased")).length === count;
+    });
+  {
+    using reader = new DatabaseSync(server.place.database, { readOnly: true });
+    reader.exec("BEGIN; SELECT count(*) FROM records");
+    await server.publish(["plant/leaver/log", "1"]);
+    await server.broker.routes.channel("log").provider.wipeDeleted();
+    await problemsAre(1);
+    assert.match((await server.problems("not_erased")).join(), /keeps a transaction open/);
+  }
+  await problemsAre(0);
+});
+
+Deno.test("05 17.50 purged dead letters that a start cannot erase are a problem", async () => {
+  await using server = await InProcessServer.start({ channels: CHANNELS });
+  const { unresolved, deadLetters: { provider, store } } = server.broker.routes.channel("jobs");
+  const notes = await NoteStore.open(provider, PURGED_DEAD_LETTERS);
+  await notes.write(`purged/${store.channel}`, [[1, 2]]);
+  store.next = () => 2;
+  store.erase = () => Promise.reject(new StorageFailure("failed", "the card is read-only"));
+  await unresolved.load();
+  assert.match((await server.problems("not_erased")).join(), /Readers of queue jobs can get/);
 });
 
 Deno.test("05 17.53 a large file is wiped in the background, and loses no publish meanwhile", async () => {

@@ -50,6 +50,8 @@ export class UnresolvedDeadLetters {
   #closed: OffsetRanges = [];
   readonly #notes: DeadLetterNotes;
   readonly #changes = new Serial();
+  /** True if the start could not erase the letters that an earlier release had purged. */
+  showsPurged = false;
 
   constructor(
     private readonly queue: DeadLetterSource,
@@ -74,6 +76,7 @@ export class UnresolvedDeadLetters {
       await this.#notes.remove("purged");
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
+      this.showsPurged = true;
       this.log.provider.log.warn("cannot erase the dead letters that an earlier release purged", {
         channel: this.log.name,
         error: errorText(error),

@@ -39,6 +39,8 @@ export class WipeScheduler {
   #endPause: (() => void) | undefined;
   #isNoted: boolean;
   #closed = false;
+  /** Why a wipe has failed, or has been held up for long. */
+  obstacle: string | undefined;
 
   constructor(private readonly options: WipeSchedulerOptions) {
     this.#isNoted = inodeAt(options.filePath + WIPE_DUE) !== undefined;
@@ -98,7 +100,6 @@ export class WipeScheduler {
     const { clock } = this.options;
     let busyMs = 0;
     let pauseMs = FIRST_PAUSE_MS;
-    let hasWarned = false;
     for (let next = "write" as WipeProgress; next !== "done";) {
       if (this.#closed && (!this.#isSmall || next === "blocked")) return void postponed();
       const began = clock.monotonic();
@@ -113,13 +114,14 @@ export class WipeScheduler {
         continue;
       }
       postponed();
-      if (!hasWarned && (failure !== undefined || pauseMs >= WARNED_PAUSE_MS)) {
-        hasWarned = true;
-        this.#warn(failure ?? "a backup or another program keeps a transaction open");
+      if (this.obstacle === undefined && (failure !== undefined || pauseMs >= WARNED_PAUSE_MS)) {
+        this.obstacle = failure ?? "a backup or another program keeps a transaction open";
+        this.#warn(this.obstacle);
       }
       await this.#pause(pauseMs);
       pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs);
     }
+    this.obstacle = undefined;
     return busyMs;
   }
 
