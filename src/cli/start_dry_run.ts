@@ -25,6 +25,8 @@ export interface StartDryRun {
   readonly refusals: readonly Error[];
   /** The names of the providers whose data was read. */
   readonly read: readonly string[];
+  /** The names of the providers whose servers did not answer. */
+  readonly unanswered: readonly string[];
   readonly warnings: readonly string[];
   /** The last lines of the summary. */
   readonly lines: readonly string[];
@@ -37,7 +39,7 @@ export async function dryRunStart(
   strict: boolean,
 ): Promise<StartDryRun> {
   const { configuration } = loaded;
-  const { refusals, passed, unread, salvaged } = await dryRunStorage(configuration, {
+  const { refusals, passed, unread, unanswered, salvaged } = await dryRunStorage(configuration, {
     quick: !strict,
   });
   const retained = await retainedWarnings(configuration, passed);
@@ -64,7 +66,7 @@ export async function dryRunStart(
   const missing = passed.flatMap((provider) =>
     provider.type === "sqlite" && wouldBeCreated(provider.filePath) ? [provider.filePath] : []
   );
-  if (!strict) return { refusals, read, warnings, lines: notes, missing };
+  if (!strict) return { refusals, read, unanswered, warnings, lines: notes, missing };
   warnings.push(...editsFolderWarnings(loaded));
   const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(loaded);
   const lines: string[] = [];
@@ -77,7 +79,7 @@ export async function dryRunStart(
   }
   lines.push(...unread.map((data) => `not read: ${data}`), ...notes);
   if (configuration.file === SERVICE_FILE && existsSync(SETUP_SCRIPT)) lines.push(SERVICE_NOTE);
-  return { refusals, read, warnings, lines, missing };
+  return { refusals, read, unanswered, warnings, lines, missing };
 }
 
 /** A start finishes a killed salvage, which may have moved the database. */

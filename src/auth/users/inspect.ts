@@ -5,7 +5,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
-import { openStored } from "../../storage/opening/open_stored.ts";
+import { type DatabaseConfiguration, openStored } from "../../storage/opening/open_stored.ts";
 import { storedNotes } from "../../storage/channels/database_rows.ts";
 import { USER_NOTES } from "../../storage/notes/rows.ts";
 import { loadCredentials } from "../credentials.ts";
@@ -20,11 +20,12 @@ import type { StoredUser } from "./user.ts";
 export async function storedUsers(
   configuration: Configuration,
   readFile: ReadFile,
+  open = (provider: DatabaseConfiguration) => openStored(provider, { anyRole: true }),
 ): Promise<Map<string, StoredUser>> {
   const { auth, storage } = configuration;
   const provider = storage.providers.get(auth!.users!.storage)!;
   if (provider.type === "memory") return new Map();
-  await using data = await openStored(provider, { anyRole: true });
+  await using data = await open(provider);
   const users = (await storedNotes(data, USER_NOTES)).map((note) => parseUser(note, provider.name));
   // A password file that cannot be read is left out here. `--check-config` reports it.
   const { listeners, amqpListeners, httpListeners } = loadCredentials(

@@ -14,7 +14,7 @@ const CURRENT = { postgresql: SCHEMA_VERSION, memory: FORMAT_VERSION };
  * `own_backup` names data that a start may upgrade, and that the setup cannot copy.
  */
 export async function upgradeFacts(site: UpgradeSite): Promise<string> {
-  const versions = await storedVersions(site.configuration);
+  const versions = await storedVersions(site);
   const age = ageOfData(versions);
   let facts = factLines({ upgrade_data: age });
   if (age !== "later") facts += (await upgradeReport(site)).replace(/^(?=.)/gm, "upgrade_note ");

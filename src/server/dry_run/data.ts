@@ -14,7 +14,7 @@ import { grantAccess } from "../../storage/sqlite/provider.ts";
 import { hasForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { isEmptied } from "../../storage/damage/files/log_file.ts";
 import { reserveOf } from "../../storage/contract/publish.ts";
-import { Unreadable } from "../../storage/contract/stored_data.ts";
+import { Unanswered, Unreadable } from "../../storage/contract/stored_data.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
@@ -33,6 +33,8 @@ export interface StorageDryRun {
   readonly passed: ProviderConfiguration[];
   /** One sentence for each provider whose data could not be read. */
   readonly unread: string[];
+  /** The names of those among them whose servers did not answer. */
+  readonly unanswered: string[];
   /** The names of the damaged providers that a start would salvage. */
   readonly salvaged: string[];
 }
@@ -48,7 +50,13 @@ export async function dryRunStorage(
   configuration: Configuration,
   { running, quick }: DryRunOptions,
 ): Promise<StorageDryRun> {
-  const result: StorageDryRun = { refusals: [], passed: [], unread: [], salvaged: [] };
+  const result: StorageDryRun = {
+    refusals: [],
+    passed: [],
+    unread: [],
+    unanswered: [],
+    salvaged: [],
+  };
   try {
     demandFolders(configuration);
   } catch (error) {
@@ -64,6 +72,7 @@ export async function dryRunStorage(
         result.unread.push(`provider ${name}: what a running broker has in memory`);
       }
     } catch (error) {
+      if (error instanceof Unanswered) result.unanswered.push(name);
       const isUnread = error instanceof Unreadable || isReadOnly(error) ||
         provider.type === "memory" && isReadOnly((error as Error).cause);
       if (isUnread) result.unread.push(`provider ${name}: ${errorText(error)}`);

@@ -5,9 +5,9 @@ import { loginOf, userOf } from "../../amqp/owner.ts";
 import type { Acl } from "../../auth/acl/acl.ts";
 import { connects } from "../../auth/acl/amqp_rules.ts";
 import type { Role } from "../../auth/acl/file/document.ts";
-import { storedUsers } from "../../auth/users/inspect.ts";
 import { storedAmqpOwners } from "./amqp_owners.ts";
 import type { UpgradeSite } from "./note.ts";
+import { runTimeUsers } from "./site_data.ts";
 
 /**
  * - `own names`: what it declares itself. The file has `amqp` rules, but none for this user.
@@ -30,12 +30,12 @@ export interface RolesHolder {
 }
 
 export async function rolesHolders(site: UpgradeSite, acl: Acl): Promise<RolesHolder[]> {
-  const { configuration, readFile } = site;
+  const { configuration } = site;
   const { document } = acl;
   const hasRule = ({ rules }: Role) => rules.some(({ kind }) => kind === "amqp");
   const ruled = new Set(document.roles.values().filter(hasRule).map(({ name }) => name));
-  const runTime = configuration.auth?.users && await storedUsers(configuration, readFile);
-  const { declared, bound } = await storedAmqpOwners(configuration);
+  const runTime = configuration.auth?.users && await runTimeUsers(site);
+  const { declared, bound } = await storedAmqpOwners(site);
 
   /** Returns the entry that decides for an owner, or else the name. A token's roles are unknown. */
   const deciderOf = (owner: string) => {

@@ -1,8 +1,8 @@
 /** Reads who has declared the durable AMQP objects of the default virtual host. It takes no lock. */
 import { Buffer } from "node:buffer";
-import type { Configuration } from "../../config/configuration.ts";
 import { VHOST_PREFIX } from "../../storage/contract/amqp.ts";
-import { openStored } from "../../storage/opening/open_stored.ts";
+import type { SiteProviders } from "./note.ts";
+import { openSiteData } from "./site_data.ts";
 
 /** `owner` is an owner's text, as `amqp/owner.ts` describes it. */
 export interface StoredAmqpOwners {
@@ -13,12 +13,13 @@ export interface StoredAmqpOwners {
 
 /** @throws Error if the database cannot be read */
 export async function storedAmqpOwners(
-  { amqp, storage }: Configuration,
+  site: SiteProviders,
 ): Promise<StoredAmqpOwners> {
+  const { amqp, storage } = site.configuration;
   const owners: StoredAmqpOwners = { declared: [], bound: [] };
   const provider = storage.providers.get(amqp!.storage);
   if (provider === undefined || provider.type === "memory") return owners;
-  await using data = await openStored(provider, { anyRole: true });
+  await using data = await openSiteData(site, provider);
   async function* rowsOf(tables: readonly string[], owner: string, name: string, more: string) {
     for (const table of tables) {
       // The first release with AMQP recorded no users.

@@ -54,15 +54,14 @@ export function* anonymousRoleNotes(
 }
 
 /** What such clients have bound routes with their rights, even if no listener admits them any more. */
-export async function anonymousBindingNotes(
-  { configuration, credentials: { acl } }: UpgradeSite,
-): Promise<UpgradeNote[]> {
+export async function anonymousBindingNotes(site: UpgradeSite): Promise<UpgradeNote[]> {
+  const { configuration, credentials: { acl } } = site;
   if (configuration.amqp === undefined || acl === undefined) return [];
   const entry = entryOfAll(acl);
   if (acl.document.anonymous !== undefined || entry === undefined) return [];
   // `anonymousRoleNotes` then gives the line.
   if (namelessListeners(configuration, acl).has(acl)) return [];
-  const { declared, bound } = await storedAmqpOwners(configuration);
+  const { declared, bound } = await storedAmqpOwners(site);
   const routing = [...bound, ...declared.filter(({ passesOn }) => passesOn)];
   if (!routing.some(({ owner }) => owner === "")) return [];
   return [{

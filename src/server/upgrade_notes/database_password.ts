@@ -10,11 +10,11 @@ import { accepts } from "../../storage/postgresql/client/reach.ts";
 import type { NoteFinder, UpgradeNote } from "./note.ts";
 
 /** Replicas are tried too, because the broker needs them after a failover. */
-export const databasePasswordNotes: NoteFinder = async ({ configuration }) => {
+export const databasePasswordNotes: NoteFinder = async ({ configuration, unanswered }) => {
   const notes: UpgradeNote[] = [];
   for (const name of providersInUse(configuration)) {
     const provider = configuration.storage.providers.get(name)!;
-    if (provider.type !== "postgresql") continue;
+    if (provider.type !== "postgresql" || unanswered?.includes(name)) continue;
     const { servers, parameters } = provider.url;
     const withheld = await Promise.all(servers.map((server) => getsNoPassword(server, provider)));
     const named = servers.filter((_, i) => withheld[i]).map(serverText).join(" and ");

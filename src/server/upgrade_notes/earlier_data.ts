@@ -1,13 +1,13 @@
 /** Finds out whether 0.9.0 or an earlier release wrote a site's data. It takes no lock. */
-import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import type { ProviderConfiguration } from "../../config/configuration.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
-import { Unreadable } from "../../storage/contract/stored_data.ts";
-import { openStored } from "../../storage/opening/open_stored.ts";
-import { withinReach } from "../../storage/postgresql/client/reach.ts";
+import { Unanswered, Unreadable } from "../../storage/contract/stored_data.ts";
 import { UntouchedDirectory } from "../../storage/snapshot/dry_run.ts";
 import { BODY_AT, VERSION_AT } from "../../storage/snapshot/encoding/format.ts";
 import { isSnapshotFile, LOCK_FILE } from "../../storage/snapshot/files/file_names.ts";
 import { isReadOnly } from "../../storage/sqlite/errors/result_codes.ts";
+import type { SiteProviders } from "./note.ts";
+import { openSiteData } from "./site_data.ts";
 
 /** The versions that 0.9.0 wrote. */
 const LAST_EARLIER = { sqlite: 22, postgresql: 2, memory: 24 };
@@ -19,12 +19,13 @@ const LAST_EARLIER = { sqlite: 22, postgresql: 2, memory: 24 };
 type StoredVersion = number | "unknown" | "unreached";
 
 export async function storedVersions(
-  configuration: Configuration,
+  site: SiteProviders,
 ): Promise<Map<ProviderConfiguration, StoredVersion>> {
+  const { configuration } = site;
   const versions = new Map<ProviderConfiguration, StoredVersion>();
   for (const name of providersInUse(configuration)) {
     const provider = configuration.storage.providers.get(name)!;
-    versions.set(provider, await versionOf(provider));
+    versions.set(provider, await versionOf(site, provider));
   }
   return versions;
 }
@@ -44,11 +45,14 @@ export function ageOfData(
   return age;
 }
 
-export async function hasEarlierData(configuration: Configuration): Promise<boolean> {
-  return ageOfData(await storedVersions(configuration)) === "earlier";
+export async function hasEarlierData(site: SiteProviders): Promise<boolean> {
+  return ageOfData(await storedVersions(site)) === "earlier";
 }
 
-async function versionOf(provider: ProviderConfiguration): Promise<StoredVersion> {
+async function versionOf(
+  site: SiteProviders,
+  provider: ProviderConfiguration,
+): Promise<StoredVersion> {
   if (provider.type === "memory") {
     if (provider.snapshotDir === undefined) return 0;
     return await snapshotVersion(provider.snapshotDir)
@@ -56,8 +60,7 @@ async function versionOf(provider: ProviderConfiguration): Promise<StoredVersion
   }
   const isSqlite = provider.type === "sqlite";
   try {
-    const reached = isSqlite ? provider : await withinReach(provider);
-    await using data = await openStored(reached, { anyRole: true });
+    await using data = await openSiteData(site, provider);
     try {
       if (!(await data.tables()).includes("meta")) return 0;
       const [[version]] = await data.select(
@@ -65,8 +68,10 @@ async function versionOf(provider: ProviderConfiguration): Promise<StoredVersion
       );
       return Number(version);
     } catch (error) {
+      const fault = data.explain(error);
+      if (fault instanceof Unanswered) return "unreached";
       // A server may refuse this release the very login that it allowed the earlier one.
-      return !isSqlite || data.explain(error) instanceof Unreadable ? "unknown" : 0;
+      return !isSqlite || fault instanceof Unreadable ? "unknown" : 0;
     }
   } catch (error) {
     if (!isSqlite) return "unreached";

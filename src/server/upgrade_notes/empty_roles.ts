@@ -1,18 +1,18 @@
 /** The note about the run-time users whose `roles: []` 0.9.0 ignored for lack of an ACL file. */
-import { storedUsers } from "../../auth/users/inspect.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { shellWord } from "../../platform/text/for_shell.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
+import { runTimeUsers } from "./site_data.ts";
 
 export async function emptyRolesNotes(site: UpgradeSite): Promise<UpgradeNote[]> {
-  const { configuration, credentials: { acl }, readFile } = site;
+  const { configuration, credentials: { acl } } = site;
   if (configuration.auth?.users === undefined) return [];
   const hadRights = (name: string) =>
     acl === undefined ||
     [undefined, ...acl.document.listeners.keys()].some((at) =>
       acl.at(at).entry(name)?.roles.length
     );
-  const names = (await storedUsers(configuration, readFile)).values()
+  const names = (await runTimeUsers(site)).values()
     .filter(({ name, askedNoRoles, disabled }) => askedNoRoles && !disabled && hadRights(name))
     .map(({ name }) => name).toArray();
   if (names.length === 0) return [];

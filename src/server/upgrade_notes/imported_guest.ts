@@ -2,19 +2,19 @@ import { dirname, resolve } from "node:path/posix";
 import { LOOPBACK_USER } from "../../amqp/definitions/users.ts";
 import { isLoopback } from "../../config/values/address.ts";
 import { forShell } from "../../platform/text/for_shell.ts";
-import { openStored } from "../../storage/opening/open_stored.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
+import { openSiteData } from "./site_data.ts";
 
 /** Imported passwords count only at a listener without other logins, and without an ACL file. */
-export async function importedGuestNotes({ configuration }: UpgradeSite): Promise<UpgradeNote[]> {
-  const { amqp, auth, file, mqtt, storage } = configuration;
+export async function importedGuestNotes(site: UpgradeSite): Promise<UpgradeNote[]> {
+  const { amqp, auth, file, mqtt, storage } = site.configuration;
   if (amqp === undefined || auth !== undefined || mqtt.aclFile !== undefined) return [];
   const listeners = amqp.listeners.filter(({ address, allowAnonymous, passwordFile }) =>
     allowAnonymous && passwordFile === undefined && !isLoopback(address)
   );
   const provider = storage.providers.get(amqp.storage)!;
   if (listeners.length === 0 || provider.type === "memory") return [];
-  await using data = await openStored(provider, { anyRole: true });
+  await using data = await openSiteData(site, provider);
   const sql = "SELECT name FROM saguin_amqp_definition WHERE kind = 'user' ORDER BY name";
   const users = await Array.fromAsync(data.rows("saguin_amqp_definition", sql), ([it]) => `${it}`);
   if (!users.includes(LOOPBACK_USER)) return [];

@@ -12,8 +12,13 @@ export interface UpgradeNote {
   readonly line: string;
 }
 
+export interface SiteProviders extends Pick<ConfigurationPair, "configuration"> {
+  /** The names of the providers whose servers the check has already waited for in vain. */
+  readonly unanswered?: readonly string[];
+}
+
 /** The files of a site that is about to be upgraded. The earlier release may be running on them. */
-export interface UpgradeSite extends ConfigurationPair {
+export interface UpgradeSite extends ConfigurationPair, SiteProviders {
   /** A password or ACL file with errors is missing here, or incomplete. */
   readonly credentials: Credentials;
   readonly readFile: ReadFile;

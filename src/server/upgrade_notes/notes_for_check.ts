@@ -4,5 +4,5 @@ import { upgradeReport } from "./report.ts";
 
 /** `--check-config` has notes only beside an earlier release's data. */
 export async function notesForCheck(site: UpgradeSite): Promise<string> {
-  return await hasEarlierData(site.configuration) ? await upgradeReport(site) : "";
+  return await hasEarlierData(site) ? await upgradeReport(site) : "";
 }

@@ -42,3 +42,6 @@ export interface StoredData extends AsyncDisposable {
 
 /** Says why this process cannot read some data. The broker may be able to. */
 export class Unreadable extends Error {}
+
+/** No server of a provider has answered, so a second try would only wait again. */
+export class Unanswered extends Unreadable {}

@@ -6,7 +6,7 @@ import { USER_NOTES } from "../notes/rows.ts";
 import { SqliteStoredData } from "../sqlite/stored_data.ts";
 import type { StoredData } from "../contract/stored_data.ts";
 
-type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
+export type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
 
 interface StoredDataOptions {
   readonly openFile?: (path: string) => DatabaseSync;

@@ -7,10 +7,16 @@ import { documentView, topicIndex } from "../../config/ingest/names.ts";
 import { columnIn } from "../sqlite/tables/stored_columns.ts";
 import type { Column, IngestTable } from "../../config/ingest/table.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
+import {
+  type OpeningRequest,
+  type StoredData,
+  Unanswered,
+  Unreadable,
+} from "../contract/stored_data.ts";
 import {
   ConnectionLost,
   findServer,
+  isLoginTimeout,
   NoPrimary,
   placeOf,
   type PostgresqlConnection,
@@ -225,6 +231,9 @@ export class PostgresqlStoredData implements StoredData, Runner {
 
   explain(error: unknown): Error {
     const place = placeOf(this.settings);
+    if (error instanceof NoPrimary && [error.cause].flat().every(isLoginTimeout)) {
+      return new Unanswered(`${place}: ${errorText(error)}`);
+    }
     const passing = error instanceof ConnectionLost ||
       error instanceof NoPrimary && (!error.lasting || [error.cause].flat().some(refusesCaller)) ||
       PASSING.test(sqlState(error) ?? "");

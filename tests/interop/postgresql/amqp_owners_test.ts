@@ -26,7 +26,7 @@ Deno.test("the owners of queues and bindings are read beside a running broker", 
     await ann.call(amqp.queueBind(1, "orders", "amq.direct", "new"), "bind-ok");
     const loading = loadConfiguration(site.broker.configurationPath);
     assert.ok("configuration" in loading);
-    assert.deepEqual(await storedAmqpOwners(loading.configuration), {
+    assert.deepEqual(await storedAmqpOwners(loading), {
       declared: [
         { owner: "ann", name: "orders", passesOn: true },
         { owner: "ann", name: "dead", passesOn: false },

@@ -39,9 +39,9 @@ for (const { commit, schema, folder } of RELEASES.slice(1)) {
     assert.doesNotMatch(checked.stdout, /will not start|not read/, checked.stdout + checked.stderr);
     assert.equal(checked.code, 0, checked.stderr);
     const { configuration } = loadConfiguration(path);
-    assert.equal(await hasEarlierData(configuration), released <= 2);
+    assert.equal(await hasEarlierData({ configuration }), released <= 2);
     await using broker = await BrokerProcess.start(contents.configuration);
-    assert.equal(await hasEarlierData(configuration), false);
+    assert.equal(await hasEarlierData({ configuration }), false);
     if (released < SCHEMA_VERSION) {
       await broker.line(new RegExp(`storage is upgraded.* from=${released} to=${SCHEMA_VERSION} `));
     }

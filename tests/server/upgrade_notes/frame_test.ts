@@ -15,7 +15,7 @@ function isEarlier({ directory }: Place, provider: string): Promise<boolean> {
   Deno.writeTextFileSync(file, `broker: {storage: {default: a, providers: {a: ${provider}}}}\n`);
   const loading = loadConfiguration(file);
   assert.ok("configuration" in loading, JSON.stringify(loading));
-  return hasEarlierData(loading.configuration);
+  return hasEarlierData(loading);
 }
 
 const inSqlite = (place: Place) => isEarlier(place, `{type: sqlite, file_path: ${place.database}}`);
@@ -74,4 +74,26 @@ Deno.test("notes alone pass the check, and a check that fails prints them too", 
     assert.equal(checked.code, code, checked.stderr);
     assert.ok(checked.notes.some(({ line }) => line === "allow_anonymous: true"), checked.stderr);
   }
+});
+
+Deno.test("the notes do not wait again for a silent server, and say that they lack its data", async () => {
+  const { directory, database } = earlierPlace();
+  const server = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const connections = Array.fromAsync(server);
+  try {
+    const file = `${directory}/saguin.yaml`;
+    const url = `postgresql://a@127.0.0.1:${server.addr.port}/b?connect_timeout=0`;
+    Deno.writeTextFileSync(
+      file,
+      `broker: {auth: {users: {storage: b}}, storage: {default: a, providers: {
+        a: {type: sqlite, file_path: ${database}}, b: {type: postgresql, url: "${url}"}}}}\n`,
+    );
+    const { code, stderr } = await checkedNotes(file);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /cannot tell: no server of provider b answers/);
+  } finally {
+    server.close();
+    for (const connection of await connections) connection.close();
+  }
+  assert.equal((await connections).length, 2);
 });

@@ -90,6 +90,10 @@ export function sqlState(error: unknown): string | undefined {
   return error instanceof postgres.PostgresError ? error.code : undefined;
 }
 
+export function isLoginTimeout(error: unknown): boolean {
+  return (error as { code?: string } | undefined)?.code === "CONNECT_TIMEOUT";
+}
+
 export function failedStatement(error: unknown): Statement | undefined {
   return failedStatements.get(error as object);
 }
@@ -217,7 +221,7 @@ export class PostgresqlConnection implements Runner {
         // A server that has answered, but slowly, gets a second attempt with the time that it needs.
         const needed = LOGIN_TRIPS * connection.#roundTripMs / 1_000;
         const mayExtend = seconds === CONNECT_SECONDS && !parameters.has("connect_timeout");
-        if (code === "CONNECT_TIMEOUT" && mayExtend && needed > seconds) {
+        if (isLoginTimeout(error) && mayExtend && needed > seconds) {
           seconds = needed;
           continue;
         }

@@ -2,7 +2,7 @@
 import type { PostgresqlProviderConfiguration } from "../../../config/configuration.ts";
 import type { ServerAddress } from "../../../config/values/postgresql_url.ts";
 import { connectTcp } from "../../../platform/net/connect.ts";
-import { Unreadable } from "../../contract/stored_data.ts";
+import { Unanswered } from "../../contract/stored_data.ts";
 
 const REACH_MS = 1_000;
 
@@ -12,7 +12,7 @@ const EXAMPLE = /\.example\.?$/i;
 /**
  * Returns the provider with only the servers that accept a connection at once, and with the default
  * limit for a login.
- * @throws Unreadable if there is no such server
+ * @throws Unanswered if there is no such server
  */
 export async function withinReach(
   provider: PostgresqlProviderConfiguration,
@@ -20,7 +20,7 @@ export async function withinReach(
   const { url } = provider;
   const accepted = await Promise.all(url.servers.map(accepts));
   const servers = url.servers.filter((_, i) => accepted[i]);
-  if (servers.length === 0) throw new Unreadable("no server accepts a connection");
+  if (servers.length === 0) throw new Unanswered("no server accepts a connection");
   const parameters = new Map(url.parameters);
   parameters.delete("connect_timeout");
   return { ...provider, url: { ...url, servers, parameters } };
