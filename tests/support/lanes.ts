@@ -1,14 +1,18 @@
 /**
  * Runs test files side by side, one process each, because most of a test's time is waiting.
  * SAGUIN_LANES says how many run at once. SAGUIN_VERBOSE=1 also prints each process's files and
- * processor time, and the output of those that pass.
+ * processor time, and the output of those that pass. SAGUIN_HUNG_SECONDS says when one is killed.
  */
+import { CAMPAIGN } from "./campaign.ts";
 import { HIGHEST, LOWEST } from "./ports.ts";
 
 const LANES = Number(Deno.env.get("SAGUIN_LANES") ?? "6");
 const VERBOSE = Deno.env.get("SAGUIN_VERBOSE") === "1";
-/** Only a campaign takes longer, so a file that hangs is named in the output of a run that never ends. */
-const LONG_MS = 15 * 60_000;
+/** Three times what the slowest file takes. A file that hangs fails then, with its output so far. */
+const HUNG_MS = Number(Deno.env.get("SAGUIN_HUNG_SECONDS") ?? 30 * 60 * CAMPAIGN) * 1000;
+/** Runs a command with its output in the file `$0` and its process id beside it, and prints its times. */
+const TIMED =
+  `sh -c 'echo $$ >"$0.pid"; exec "$@" >"$0" 2>&1' "$0" "$@"; code=$?; times; exit $code`;
 
 export interface TestFile {
   /** How the summary names the file. */
@@ -41,19 +45,20 @@ async function runFile(
   // The output goes to a file: a server that a failed test left behind would keep a pipe open.
   const path = Deno.makeTempFileSync({ prefix: "saguin-test-" });
   const from = performance.now();
-  const reminder = setInterval(
-    () => console.log(`STILL RUNNING after ${secondsSince(from)} s: ${name}`),
-    LONG_MS,
-  );
+  const limit = setTimeout(() => {
+    console.log(`KILLED after ${secondsSince(from)} s: ${name}`);
+    Deno.kill(Number(Deno.readTextFileSync(`${path}.pid`)), "SIGKILL");
+  }, HUNG_MS);
   const { success, stdout } = await new Deno.Command("sh", {
-    args: ["-c", '"$@" >"$0" 2>&1; code=$?; times; exit $code', path, Deno.execPath(), ...args],
+    args: ["-c", TIMED, path, Deno.execPath(), ...args],
     cwd,
     env: { SAGUIN_PORTS: ports, NO_COLOR: "1" },
     stdin: "null",
-  }).output().finally(() => clearInterval(reminder));
+  }).output().finally(() => clearTimeout(limit));
   const busy = processorSeconds(new TextDecoder().decode(stdout));
   const output = Deno.readTextFileSync(path);
   Deno.removeSync(path);
+  Deno.removeSync(`${path}.pid`);
   const [, passed = "0", failed = "0"] = SUMMARY.exec(output) ?? [];
   const time = `${secondsSince(from).padStart(3)} s${VERBOSE ? `, ${busy.toFixed(1)} s busy` : ""}`;
   const verdict = `${success ? "ok    " : "FAILED"} ${passed.padStart(3)} passed`;
