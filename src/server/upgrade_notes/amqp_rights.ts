@@ -1,6 +1,7 @@
 /** The notes about the AMQP rights that 0.9.0 gave without a rule. */
 import type { AclDocument } from "../../auth/acl/file/document.ts";
 import { connects } from "../../auth/acl/amqp_rules.ts";
+import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { type ImplicitRights, type RolesHolder, rolesHolders } from "./amqp_holders.ts";
 import type { UpgradeNote, UpgradeSite } from "./note.ts";
 
@@ -34,20 +35,32 @@ export async function amqpRightsNotes(site: UpgradeSite): Promise<UpgradeNote[]>
   for (const had of Object.keys(LOST) as ImplicitRights[]) {
     const rules = [EVERY_NAME, ...had === "every topic" ? reading : []];
     const { served, roles, others } = placed(holders, had);
+    const ofKind: UpgradeNote[] = [];
     if (served.length > 0) {
       const which = roles.length === 1 ? "the role" : "each of the roles";
-      notes.push({
+      ofKind.push({
         loss: lossOf(served, had),
         how: `add to ${which} ${roles.join(", ")} in ${document.file}`,
         line: rules.map((rule) => `- ${rule}`).join("\n"),
       });
     }
-    if (others.length > 0) notes.push(newRoleNote(others, had, rules, document));
+    if (others.length > 0) ofKind.push(newRoleNote(others, had, rules, document));
+    const rest = had === "every topic" ? copiesOfJobs(channels) : "";
+    notes.push(...ofKind.map((note) => ({ ...note, loss: note.loss + rest })));
   }
   if (notes.length < 2 || holders.some(({ had }) => had === "own names")) return notes;
   const together = ". Follow all notes about AMQP at once, because the first amqp rule in the " +
     "file already takes most of these rights from the others";
   return notes.map((note) => ({ ...note, loss: note.loss + together }));
+}
+
+/** The only rule that gives these copies back also lets a user take jobs, so it is not among the lines. */
+function copiesOfJobs(channels: readonly ChannelConfiguration[]): string {
+  const names = channels.filter(({ type }) => type === "queue").map(({ name }) => name);
+  if (names.length === 0) return "";
+  return ". The rules below do not give back the copies of what AMQP clients publish to the queue " +
+    `${names.length === 1 ? "channel" : "channels"} ${some(names)}. That takes a rule such as ` +
+    `{channel: ${JSON.stringify(names[0])}, allow: [consume]}, which also lets them take the jobs`;
 }
 
 /**

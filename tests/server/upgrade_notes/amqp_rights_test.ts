@@ -1,5 +1,6 @@
 /** The last release shows what each user could do. After its notes are followed, today's must agree. */
 import assert from "node:assert/strict";
+import { parse } from "yaml";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
@@ -99,6 +100,43 @@ users: {bare: [own], shared: [login], narrow: [login, home], device: [home]}`,
   await device.subscribe({ subscriptions: [{ filter: "#", qos: 0 }] });
   await device.expectSuback(1, [0x87]);
 });
+
+Deno.test(
+  "the note names the copies of jobs that its rules do not give back, and the rule that does",
+  {
+    ignore,
+  },
+  async () => {
+    await using site = await earlierSite({
+      users: ["audit", "shop"],
+      acl: `roles: {audit: [${CONNECT}], shop: [${CONNECT}, {channel: jobs, allow: [write]}]}
+users: {audit: [audit], shop: [shop]}`,
+    });
+    using owner = await site.logIn("audit");
+    await owner.declare("copies", { durable: true });
+    await owner.call(amqp.queueBind(1, "copies", "amq.topic", "#"), "bind-ok");
+    const copies = async () => {
+      using shop = await site.logIn("shop");
+      await shop.call(amqp.confirmSelect(1), "select-ok");
+      await shop.send(amqp.publish(1, "amq.topic", "jobs.a", "job"));
+      await shop.expect("ack");
+      using audit = await site.logIn("audit");
+      return await audit.drain("copies");
+    };
+    assert.deepEqual(await copies(), ["job"]);
+    const [{ loss }] = await site.follow();
+    await site.upgrade();
+    assert.deepEqual(await copies(), []);
+
+    const rule = /copies of .* jobs.*?(\{.*?\}).* take the jobs/.exec(loss)?.[1];
+    assert.ok(rule, loss);
+    const acl = JSON.parse(Deno.readTextFileSync(`${site.broker.directory}/acl.yaml`));
+    acl.roles.audit.push(parse(rule));
+    write(site.broker.place, { acl: JSON.stringify(acl) });
+    await site.broker.reload();
+    assert.deepEqual(await copies(), ["job"]);
+  },
+);
 
 Deno.test("a user without a rule beside users with rules is told that its rule is wider", {
   ignore,
