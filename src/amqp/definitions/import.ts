@@ -34,7 +34,7 @@ interface NotCarried {
 interface ImportOptions {
   /** The host to import into, if the file is the export of a single host. */
   readonly into?: VirtualHost;
-  /** True if AMQP logins are controlled by a password file or an ACL file. */
+  /** True if an AMQP listener needs a login, or there is an ACL file. */
   readonly loginsByFile: boolean;
 }
 
@@ -201,7 +201,7 @@ class Import {
     await hosts.define(hosts.default, hosts.users, shortFrom(entry.name, "name"), entry);
     if (this.options.loginsByFile) {
       note(
-        "the password does not count where a password file or an ACL file is in use; add the user with saguin --passwd",
+        "the password does not count where a listener needs a login or an ACL file is in use; add the user with saguin --passwd",
       );
     }
     if (String(entry.tags ?? "") !== "") {

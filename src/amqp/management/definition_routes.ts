@@ -141,7 +141,7 @@ function userRoutes(hosts: VirtualHosts, loginsByFile: () => boolean): Handlers 
       if (loginsByFile()) {
         throw new ApiError(
           400,
-          "a password file or an ACL file is in use; add the user with saguin --passwd",
+          "a listener needs a login or an ACL file is in use; add the user with saguin --passwd",
         );
       }
       if (typeof (body.password_hash ?? body.password) !== "string") {

@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { parseDefinitions } from "../../../src/amqp/definitions/document.ts";
 import { expressionFrom } from "../../../src/amqp/definitions/expressions.ts";
+import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { basic } from "../../support/http.ts";
+import { freePort } from "../../support/ports.ts";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpClient } from "../support/client.ts";
@@ -293,6 +295,27 @@ Deno.test("declare user is refused and stores nothing while a password file is i
   assert.equal(status, 400);
   assert.match(json.reason, /saguin --passwd/);
   assert.deepEqual((await broker.api("GET users")).json, []);
+});
+
+Deno.test("an import at a listener that admits nobody blames no password file", async () => {
+  await using broker = await BrokerProcess.start((place) => {
+    const file = `${place.directory}/definitions.json`;
+    Deno.writeTextFileSync(file, JSON.stringify({ users: SHOP.users }));
+    const listen = `{tcp: {address: ":${freePort()}"}}`;
+    return configurationText(place, {
+      broker: `amqp: {definitions_file: ${file}, listen: ${listen}}`,
+    });
+  });
+  assert.match(await broker.line(/not carried over.*name=ann/), /needs a login.*saguin --passwd/);
+});
+
+Deno.test("the default host, which an export lacks, is closed to strangers once it is restricted", async () => {
+  await using broker = await managedBroker(true);
+  await broker.api("POST definitions", SHOP);
+  const connect = () => AmqpClient.connected(broker.port, { user: "ann", password: "wrong" });
+  using _ = await connect();
+  await broker.api("PUT vhosts/%2F", { restricted: true });
+  await assert.rejects(connect(), /530|NOT_ALLOWED/);
 });
 
 Deno.test("a definitions file is read as Windows saves it, and a broken one is explained", () => {
