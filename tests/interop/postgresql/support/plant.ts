@@ -56,7 +56,9 @@ export async function member(
         channels: "crash: {type: append}\njobs: {type: queue}",
         ingest: "routes: [{filter: crash/#, table: readings}]",
         ...config,
-      }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}") + more,
+      }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}")
+        // The page has a port of its own here, and the first release with PostgreSQL lacks this key.
+        .replace("  start_link: false\n", "") + more,
     undefined,
     command && (() => command),
     async () => await health(ports) !== undefined,
