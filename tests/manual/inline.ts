@@ -41,6 +41,7 @@ const PLACES: Record<string, (keys: Mapping) => Mapping> = {
   valid_if: route,
   http: broker,
   limits: broker,
+  operations: broker,
   retained: broker,
   tcp: (listen) => broker({ mqtt: { listen } }),
   headers: (keys) =>
