@@ -7,6 +7,8 @@ import {
   FIRST_WIPED_PAGE,
   wipeClosedFile,
 } from "../../../src/storage/sqlite/wiping/file_remains.ts";
+import { Wiper } from "../../../src/storage/sqlite/wiping/wiper.ts";
+import type { DiskSpace } from "../../../src/storage/sqlite/workers/space/disk_space.ts";
 import { filesWith } from "./markers.ts";
 
 const DEVICES = 8;
@@ -23,6 +25,20 @@ function open(path: string, pragmas = ""): DatabaseSync {
   const database = new DatabaseSync(path);
   database.exec(`PRAGMA synchronous=0; ${pragmas}; PRAGMA journal_mode=MEMORY`);
   return database;
+}
+
+/** Takes all the steps of a running broker's wipe. */
+function wipeOpenFile(path: string): void {
+  const database = new DatabaseSync(path);
+  database.exec("PRAGMA synchronous=0; PRAGMA journal_mode=WAL");
+  const mergeLog = () => database.prepare("PRAGMA wal_checkpoint(TRUNCATE)").get()!.busy === 0;
+  const wiper = new Wiper(database, path, { mergeLog } as unknown as DiskSpace);
+  try {
+    while (wiper.step() !== "done");
+  } finally {
+    database.close();
+    wiper.close();
+  }
 }
 
 function contentsOf(path: string): unknown {
@@ -73,9 +89,13 @@ Deno.test("a wipe leaves no byte of deleted rows, and changes no other row", () 
           DELETE FROM states WHERE key < 'device-4'; COMMIT`);
       }
       const before = contentsOf(place.path);
-      wipeClosedFile(place.path);
-      assert.deepEqual(contentsOf(place.path), before);
-      for (const n of [0, 1, 2, 3]) assert.deepEqual(filesWith(place.path, `device-${n}-`), []);
+      const unwiped = Deno.readFileSync(place.path);
+      for (const wipe of [wipeClosedFile, wipeOpenFile]) {
+        Deno.writeFileSync(place.path, unwiped);
+        wipe(place.path);
+        assert.deepEqual(contentsOf(place.path), before);
+        for (const n of [0, 1, 2, 3]) assert.deepEqual(filesWith(place.path, `device-${n}-`), []);
+      }
     }),
     { seed: 4711, numRuns: 12, endOnFailure: true },
   );
@@ -111,6 +131,35 @@ Deno.test("a wipe writes nothing if the list of free pages does not add up", () 
   assert.throws(() => wipeClosedFile(place.path), BrokenFreeList);
   assert.deepEqual(Deno.readFileSync(place.path), garbled);
 });
+
+for (
+  const [kind, which] of Object.entries({
+    "a first leaf": "name = 'kept' AND path = '/000/'",
+    "a last leaf": "name = 'kept' AND pagetype = 'leaf' ORDER BY path DESC",
+    "a first overflow page": "name = 'kept' AND path LIKE '%+000000'",
+    "a later overflow page": "name = 'kept' AND path LIKE '%+000001'",
+    "a root": "name = 'kept' AND path = '/'",
+    "a page of the schema": "name = 'sqlite_schema' AND pageno > 1",
+  })
+) {
+  Deno.test(`a wipe writes nothing if the list of free pages names ${kind} that is in use`, () => {
+    using place = temporaryDatabase();
+    let used: number;
+    {
+      using database = open(place.path, "PRAGMA page_size=512");
+      database.exec(`CREATE TABLE kept (doc TEXT /* ${"long ".repeat(200)} */);
+        INSERT INTO kept SELECT printf('%1400s', value) FROM json_each('[1, 2, 3, 4]')`);
+      used = Number(database.prepare(`SELECT pageno FROM dbstat WHERE ${which}`).get()!.pageno);
+    }
+    const garbled = withFreePages(place.path);
+    const view = new DataView(garbled.buffer);
+    const firstLeafOfTrunk = 512 * (view.getUint32(32) - 1) + 8;
+    view.setUint32(firstLeafOfTrunk, used);
+    Deno.writeFileSync(place.path, garbled);
+    assert.throws(() => wipeOpenFile(place.path), BrokenFreeList);
+    assert.deepEqual(Deno.readFileSync(place.path).subarray(512), garbled.subarray(512));
+  });
+}
 
 Deno.test("a search ends although the file has shrunk meanwhile", () => {
   using place = temporaryDatabase();

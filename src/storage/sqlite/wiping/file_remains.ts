@@ -63,6 +63,34 @@ export class FileRemains {
 
   /** Reads one piece from the page `from` on, adds the pages with remains to `found`, and returns the next. */
   search(from: number, found: number[]): number {
+    return this.#scan(from, found, (number, page) => this.#remainsOf(number, page).length > 0);
+  }
+
+  /** Like `search`, but finds the pages in use that link to a free page. */
+  searchLinks(from: number, found: number[]): number {
+    if (this.#trunks.size === 0) return this.pages + 1;
+    return this.#scan(from, found, (number, page) => this.#linksToFreePage(number, page));
+  }
+
+  /**
+   * One garbled number in the free list makes a page in use look free.
+   * @param used pages that are known to be in use
+   * @param linking what `searchLinks` has found, which later writes may also explain
+   * @throws BrokenFreeList
+   */
+  checkFreeList(used: readonly number[], linking: readonly number[]): void {
+    const isWrong = used.some((number) => this.#hasFreePage(number)) ||
+      linking.some((number) =>
+        number <= this.pages && this.#linksToFreePage(number, this.#page(number))
+      );
+    if (isWrong) throw new BrokenFreeList();
+  }
+
+  #scan(
+    from: number,
+    found: number[],
+    isWanted: (number: number, page: Uint8Array) => boolean,
+  ): number {
     // A vacuum may have shortened the file since the construction.
     this.pages = Math.min(this.pages, Math.floor(this.file.statSync().size / this.pageSize));
     if (from > this.pages) return from;
@@ -70,7 +98,7 @@ export class FileRemains {
     const piece = this.#read(this.#positionOf(from), count * this.pageSize);
     for (let i = 0; i < count; i++) {
       const page = piece.subarray(i * this.pageSize, (i + 1) * this.pageSize);
-      if (this.#remainsOf(from + i, page).length > 0) found.push(from + i);
+      if (isWanted(from + i, page)) found.push(from + i);
     }
     return from + count;
   }
@@ -116,6 +144,15 @@ export class FileRemains {
 
   #hasFreePage(number: number): boolean {
     return (this.#isFree[number >>> 3] & 1 << (number & 7)) !== 0;
+  }
+
+  #linksToFreePage(number: number, page: Uint8Array): boolean {
+    if (this.#hasFreePage(number) || this.#mayBePointerMap(number)) return false;
+    // No b-tree page begins with 0 or 1. In a huge file, any other page could be of either kind.
+    if (page[0] <= 1) return this.#hasFreePage(longAt(page, 0));
+    if (longAt(page, 0) <= this.pages) return false;
+    const links = layoutOf(page.subarray(0, this.#usable))?.links ?? [];
+    return links.some((link) => this.#hasFreePage(link));
   }
 
   /** Returns positions in the file. The remains on an overflow page count for the page that has its cell. */
@@ -190,7 +227,7 @@ function endOfTrunk(trunk: Uint8Array): number {
   return TRUNK.leaves + 4 * longAt(trunk, TRUNK.leafCount);
 }
 
-/** Wipes a file that nobody has open, and that has no log. The caller flushes it. */
+/** Wipes a copy that nobody has open, and that has no log. The caller checks and flushes it. */
 export function wipeClosedFile(path: string): void {
   using file = Deno.openSync(path, { read: true, write: true });
   const remains = new FileRemains(file);

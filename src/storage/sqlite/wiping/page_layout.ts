@@ -22,6 +22,8 @@ export interface PageLayout {
   readonly unused: readonly ByteSpan[];
   /** Only the chains that leave a part of their last page unused. */
   readonly chains: readonly OverflowChain[];
+  /** The numbers of the child pages, and of the first page of every chain. */
+  readonly links: readonly number[];
 }
 
 /**
@@ -39,6 +41,7 @@ export function layoutOf(page: Uint8Array): PageLayout | undefined {
   if (gap > content || content > page.length) return undefined;
   const unused: ByteSpan[] = [[gap, content]];
   const chains: OverflowChain[] = [];
+  const links = isLeaf ? [] : [longAt(page, 8)];
   let counted = content + page[7];
   for (let at = shortAt(page, 1), least = content; at !== 0; at = shortAt(page, at)) {
     const end = at + shortAt(page, at + 2);
@@ -49,16 +52,17 @@ export function layoutOf(page: Uint8Array): PageLayout | undefined {
   }
   for (let pointer = pointers; pointer < gap; pointer += 2) {
     const at = shortAt(page, pointer);
-    const end = Math.max(at + 4, endOfCell(page, isLeaf ? at : at + 4, chains));
+    if (!isLeaf) links.push(longAt(page, at));
+    const end = Math.max(at + 4, endOfCell(page, isLeaf ? at : at + 4, chains, links));
     if (end > page.length || at < content) return undefined;
     if (unused.some(([from, to]) => at < to && end > from && from < to)) return undefined;
     counted += end - at;
   }
-  return counted === page.length ? { unused, chains } : undefined;
+  return counted === page.length ? { unused, chains, links } : undefined;
 }
 
 /** @param at where the cell goes on after the number of its child page */
-function endOfCell(page: Uint8Array, at: number, chains: OverflowChain[]): number {
+function endOfCell(page: Uint8Array, at: number, chains: OverflowChain[], links: number[]): number {
   const afterSize = endOfVarint(page, at);
   if (page[0] === TABLE_INTERIOR) return afterSize;
   let size = 0;
@@ -71,10 +75,14 @@ function endOfCell(page: Uint8Array, at: number, chains: OverflowChain[]): numbe
   const ofOverflowPage = page.length - 4;
   const lastBytes = (size - least) % ofOverflowPage;
   // If the rest fits into the cell, SQLite puts it there, and all overflow pages are full.
-  if (least + lastBytes <= most) return payload + least + lastBytes + 4;
-  const pages = Math.ceil((size - least) / ofOverflowPage);
-  chains.push({ first: longAt(page, payload + least), pages, lastBytes });
-  return payload + least + 4;
+  const areFull = least + lastBytes <= most;
+  const link = payload + least + (areFull ? lastBytes : 0);
+  const first = longAt(page, link);
+  links.push(first);
+  if (!areFull) {
+    chains.push({ first, pages: Math.ceil((size - least) / ofOverflowPage), lastBytes });
+  }
+  return link + 4;
 }
 
 function endOfVarint(page: Uint8Array, at: number): number {

@@ -8,6 +8,10 @@ import { FileRemains, FIRST_WIPED_PAGE } from "./file_remains.ts";
 /** Publishes wait while a step writes, so it overwrites pages of about so many bytes at most. */
 const STEP_BYTES = 2 * 1024 * 1024;
 
+/** The pages to which only the first page or a row of the schema links. */
+const SCHEMA_AND_ROOTS = "SELECT pageno FROM dbstat WHERE name = 'sqlite_schema' " +
+  "UNION ALL SELECT rootpage FROM sqlite_schema WHERE rootpage > 0";
+
 /** What the next step does. After `blocked` it tries again to write. */
 export type WipeProgress = "search" | "write" | "blocked" | "done";
 
@@ -17,6 +21,9 @@ export type WipeProgress = "search" | "write" | "blocked" | "done";
  * A search needs no lock, and only finds candidates. A step that writes first merges the log and then takes
  * the write lock. The file is then the whole database, no reader has an older state of it, and no checkpoint
  * has anything to copy but the first page. Only then are the candidates read again and overwritten.
+ *
+ * A first pass over the file overwrites nothing. It looks in the same way for a page in use that is listed as
+ * free, because a salvage could still save its rows.
  */
 export class Wiper {
   readonly #opened: OpenedFile;
@@ -26,6 +33,7 @@ export class Wiper {
   #remains: FileRemains | undefined;
   #next = FIRST_WIPED_PAGE;
   #found: number[] = [];
+  #isFirstPass = true;
 
   constructor(
     private readonly database: DatabaseSync,
@@ -37,14 +45,20 @@ export class Wiper {
 
   /** The step after `done` begins a new wipe. After an error, the same step can be tried again. */
   step(): WipeProgress {
-    if (this.#searches()) this.#next = this.#remains!.search(this.#next, this.#found);
-    else {
+    if (this.#searches()) {
+      this.#next = this.#isFirstPass
+        ? this.#remains!.searchLinks(this.#next, this.#found)
+        : this.#remains!.search(this.#next, this.#found);
+    } else {
       const isLast = this.#next > (this.#remains?.pages ?? Infinity);
       if (!this.#write(isLast)) return "blocked";
       if (isLast) {
-        this.#remains = undefined;
         this.#next = FIRST_WIPED_PAGE;
-        return "done";
+        this.#isFirstPass = !this.#isFirstPass;
+        if (this.#isFirstPass) {
+          this.#remains = undefined;
+          return "done";
+        }
       }
     }
     return this.#searches() ? "search" : "write";
@@ -64,18 +78,20 @@ export class Wiper {
 
   /**
    * Returns false if another connection is in the way.
-   * @param empties true to empty the log too, whose old frames have the same remains
+   * @param isLast true at the end of a pass
    */
-  #write(empties: boolean): boolean {
+  #write(isLast: boolean): boolean {
     const file = this.#file ??= this.#open();
     const version = pragmaNumber(this.database, "data_version");
-    if (!this.disk.mergeLog(empties) || !this.#lock()) return false;
+    // The log's old frames have the same remains, so the last step empties it.
+    if (!this.disk.mergeLog(isLast && !this.#isFirstPass) || !this.#lock()) return false;
     try {
       // Another program has committed since the checkpoint.
       if (pragmaNumber(this.database, "data_version") !== version) return false;
       const remains = new FileRemains(file);
+      if (this.#isFirstPass) remains.checkFreeList(this.#schemaAndRoots(), this.#found);
       // A trunk is reused with its contents, and may then lie behind the search.
-      remains.wipe([...remains.staleTrunks, ...this.#found]);
+      if (isLast || !this.#isFirstPass) remains.wipe([...remains.staleTrunks, ...this.#found]);
       this.#remains = remains;
     } finally {
       this.database.prepare("ROLLBACK").run();
@@ -85,6 +101,10 @@ export class Wiper {
     file.syncDataSync();
     this.#found = [];
     return true;
+  }
+
+  #schemaAndRoots(): number[] {
+    return this.database.prepare(SCHEMA_AND_ROOTS).all().map(({ pageno }) => Number(pageno));
   }
 
   #lock(): boolean {
