@@ -1907,7 +1907,7 @@ paths:
     post:
       tags: [actions]
       summary: Delete dead letters of a queue.
-      description: No reader gets them any more.
+      description: No reader gets them any more. `all` means the listed ones, so a dead letter that was retried stays for its readers.
       requestBody:
         required: true
         content:

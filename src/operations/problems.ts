@@ -207,9 +207,9 @@ function* ofUnerased({ providers, channels }: OperationsCore): Iterable<Problem>
     };
   }
   for (const channel of channels) {
-    if (channel.kind !== "queue" || !channel.unresolved.showsPurged) continue;
-    const text = `Readers of queue ${channel.name} can get dead letters that were purged before ` +
-      "the upgrade. Make room or check the disk, and restart";
+    if (channel.kind !== "queue" || !channel.unresolved.keepsPurged) continue;
+    const text = `Dead letters of queue ${channel.name} that were purged before the upgrade are ` +
+      "still in storage. Make room or check the disk, and restart";
     yield { ...warning("not_erased", channel.deadLetters.name, text), alert: {} };
   }
 }

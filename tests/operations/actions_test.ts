@@ -105,7 +105,7 @@ for (const provider of ["sqlite", "memory"] as const) {
     );
 
     await t.step(
-      "05 17.4 a purge spares a job with a worker, and no letter that a reader is owed",
+      "05 17.4 a purge spares a job with a worker, and no listed letter that a reader is owed",
       async () => {
         const auditor = await kept(port, "auditor");
         await subscribed(auditor, "shop/__dlq/#");
@@ -114,7 +114,8 @@ for (const provider of ["sqlite", "memory"] as const) {
         assert.deepEqual(await plant.act("purge-dead-letters", ALL), [200, 3]);
         assert.deepEqual(await plant.column(DEAD_LETTERS, "id"), []);
         using back = await kept(port, "auditor");
-        // The three letters were on its wire when it left.
+        // Three letters were on its wire when it left, and one of them had been retried.
+        await taken(back, "shop/__dlq/3");
         await subscribed(back, "after/the/purge");
         await fill(port, 0, 1, () => "after/the/purge");
         await taken(back, "after/the/purge");

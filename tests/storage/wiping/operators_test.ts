@@ -17,7 +17,7 @@ import {
   type Place,
   runToEnd,
 } from "../../support/broker_process.ts";
-import { left, subscribed, taken } from "../../support/clients.ts";
+import { left, pinged, subscribed, taken } from "../../support/clients.ts";
 import { basic } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { ProcessRig } from "../../support/process_rig.ts";
@@ -39,6 +39,22 @@ const LENGTHS = [30, 700, 9_000];
 
 const noteOf = (marker: string, n: number) =>
   JSON.stringify({ note: `${marker} `.repeat(Math.ceil(LENGTHS[n % 3] / (marker.length + 1))) });
+
+async function returnJobs(port: number, count: number): Promise<void> {
+  using worker = await WireClient.connected(port);
+  await subscribed(worker, "$saguin/queue/jobs");
+  await receive(
+    worker,
+    count,
+    ({ properties: { responseTopic, correlationData } }) =>
+      worker.publish({
+        topic: responseTopic!,
+        payload: "return",
+        properties: { correlationData },
+      }),
+  );
+  await pinged(worker);
+}
 
 class WipedSite extends ProcessRig {
   readonly amqpPort = freePort();
@@ -106,18 +122,7 @@ class WipedSite extends ProcessRig {
     await subscribed(auditor, "jobs/__dlq/#");
     await left(auditor);
     await this.offerAll(markers.map((marker, n) => [`jobs/${marker}`, noteOf(marker, n)]));
-    using worker = await WireClient.connected(this.port);
-    await subscribed(worker, "$saguin/queue/jobs");
-    await receive(
-      worker,
-      markers.length,
-      ({ properties: { responseTopic, correlationData } }) =>
-        worker.publish({
-          topic: responseTopic!,
-          payload: "return",
-          properties: { correlationData },
-        }),
-    );
+    await returnJobs(this.port, markers.length);
     await until("the dead letters", async () => (await this.#letters()).length === markers.length);
   }
 
@@ -302,15 +307,41 @@ Deno.test("05 17.53 a wipe that stays held up is a problem until it is done", as
   await problemsAre(0);
 });
 
-Deno.test("05 17.50 purged dead letters that a start cannot erase are a problem", async () => {
+Deno.test("05 17.50 purged dead letters that a start cannot erase reach no reader, and are a problem", async () => {
   await using server = await InProcessServer.start({ channels: CHANNELS });
   const { unresolved, deadLetters: { provider, store } } = server.broker.routes.channel("jobs");
+  // Storage reads a large payload apart from its record.
+  await server.publish(
+    ["jobs/small", "1"],
+    ["jobs/large", "x".repeat(200_000)],
+    ["jobs/kept", "3"],
+  );
+  await returnJobs(server.port, 3);
+  await until("the dead letters", () => unresolved.count() === 3);
   const notes = await NoteStore.open(provider, PURGED_DEAD_LETTERS);
-  await notes.write(`purged/${store.channel}`, [[1, 2]]);
-  store.next = () => 2;
+  await notes.write(`purged/${store.channel}`, [[1, 3]]);
   store.erase = () => Promise.reject(new StorageFailure("failed", "the card is read-only"));
   await unresolved.load();
-  assert.match((await server.problems("not_erased")).join(), /Readers of queue jobs can get/);
+
+  using reader = await kept(server.port, "auditor");
+  await subscribed(reader, "jobs/__dlq/#");
+  await taken(reader, "jobs/__dlq/kept");
+  const topics = ({ records }) => records.map(({ message }) => message.topic);
+  assert.deepEqual(topics(await store.readFrom(1, 9, 1e6)), ["$", "$", "jobs/__dlq/kept"]);
+  assert.deepEqual(topics(await store.readMatching(1, ["#"], 9, 1e6)), ["jobs/__dlq/kept"]);
+  assert.match((await server.problems("not_erased")).join(), /queue jobs .* still in storage/);
+});
+
+Deno.test("05 17.50 a purge of all dead letters leaves a retried one to its readers", async () => {
+  await using site = await WipedSite.open({});
+  await site.failJobs(["before", "retried", "after"]);
+  await site.act("retry-dead-letters", { queue: "jobs", id: await site.letterOf("retried") });
+  await site.act("purge-dead-letters", { queue: "jobs", all: true });
+  using back = await kept(site.port, "auditor");
+  await taken(back, "jobs/__dlq/retried");
+  await subscribed(back, "after");
+  await fill(site.port, 0, 1, () => "after");
+  await taken(back, "after");
 });
 
 Deno.test("05 17.53 a large file is wiped in the background, and loses no publish meanwhile", async () => {

@@ -10,7 +10,7 @@ import { EXPIRES_HEADER } from "../../session/delivery.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { eraseRange } from "../erasing.ts";
 import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
-import { type OffsetRanges, unite } from "../../../storage/logs/offset_ranges.ts";
+import { type OffsetRanges, sizeOf, unite } from "../../../storage/logs/offset_ranges.ts";
 import { DeadLetterNotes } from "./dead_letter_notes.ts";
 
 const BATCH = 256;
@@ -51,7 +51,7 @@ export class UnresolvedDeadLetters {
   readonly #notes: DeadLetterNotes;
   readonly #changes = new Serial();
   /** True if the start could not erase the letters that an earlier release had purged. */
-  showsPurged = false;
+  keepsPurged = false;
 
   constructor(
     private readonly queue: DeadLetterSource,
@@ -76,7 +76,8 @@ export class UnresolvedDeadLetters {
       await this.#notes.remove("purged");
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
-      this.showsPurged = true;
+      this.keepsPurged = true;
+      this.log.store.hide?.(purged);
       this.log.provider.log.warn("cannot erase the dead letters that an earlier release purged", {
         channel: this.log.name,
         error: errorText(error),
@@ -123,7 +124,7 @@ export class UnresolvedDeadLetters {
   }
 
   count(from = 0, end = Infinity): number {
-    return this.#open(from, end).reduce((sum, [from, end]) => sum + end - from, 0);
+    return sizeOf(this.#open(from, end));
   }
 
   #open(from: Offset, end: Offset): OffsetRange[] {
@@ -204,20 +205,22 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Deletes dead letters, also for the readers that have not had them, and returns their number.
-   * @param only the offset of one dead letter, or undefined for all dead letters
+   * Deletes unhandled dead letters, also for the readers that have not had them, and returns their
+   * number. A retried letter stays for those readers.
+   * @param only the offset of one dead letter, or undefined for all unhandled dead letters
    * @throws StorageFailure
    */
   purge(only: Offset | undefined): Promise<number> {
     return this.#changes.run(async () => {
       const range: OffsetRange = only === undefined ? [0, this.log.store.next()] : [only, only + 1];
-      const count = this.count(...range);
+      const open = this.#open(...range);
+      const count = sizeOf(open);
       if (count === 0) return 0;
       // Delete records first, because a full provider has no space for the note.
       await this.#trim(this.#closing(range));
       if (range[1] <= this.log.store.floor()) return count;
-      await eraseRange(this.log, range);
-      this.log.purged = this.#stillStored(unite(this.log.purged, [range]));
+      for (const part of open) await eraseRange(this.log, part);
+      this.log.purged = this.#stillStored(unite(this.log.purged, open));
       await this.#closeErased([range]);
       return count;
     });

@@ -17,7 +17,8 @@ import type { RecordPack } from "../requests/packing.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../sessions/readers.ts";
-import { isLost } from "../../logs/erased.ts";
+import { erased, isLost } from "../../logs/erased.ts";
+import { inRanges, type OffsetRanges } from "../../logs/offset_ranges.ts";
 import { deletedTimesIn, type DeletedTimesRow } from "../../notes/deleted_times.ts";
 import { isOwnStore } from "../../channels/channel_data.ts";
 
@@ -38,6 +39,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   /** Nobody searches the broker's own logs by time. */
   readonly #keepsTimes = !isOwnStore(this.channel);
 
+  #hidden: OffsetRanges = [];
+
   async readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor> {
     const { state } = this;
     // Answer from the cached counters if possible, so that a caught-up consumer causes no database
@@ -54,7 +57,9 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     if (records === undefined) return { belowFloor: true, floor };
     const all = records.leftOut === undefined ? this.unpack(records) : await this.#whole(records);
     if (all === undefined) return this.readFrom(offset, max, maxBytes);
-    if (this.channel !== BROADCAST_LOG) return { belowFloor: false, floor, records: all };
+    if (this.channel !== BROADCAST_LOG) {
+      return { belowFloor: false, floor, records: this.#withPlaceholders(all) };
+    }
     // This log has gaps of its own, and its readers know no placeholders.
     const sound = all.filter(({ message }) => !isLost(message));
     if (sound.length > 0 || all.length === 0) return { belowFloor: false, floor, records: sound };
@@ -102,10 +107,29 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     if (all === undefined) return this.#readTogether(reads);
     // PostgreSQL learns the floor last, so even a read below it may have records in the answer.
     return counts.map((count) => all.splice(0, count)).map((own, i) =>
-      reads[i].from < floor
-        ? { belowFloor: true, floor }
-        : { belowFloor: false, floor, records: own, next: nexts[i] }
+      reads[i].from < floor ? { belowFloor: true, floor } : {
+        belowFloor: false,
+        floor,
+        records: reads[i].toErase ? own : this.#withoutHidden(own),
+        next: nexts[i],
+      }
     );
+  }
+
+  hide(ranges: OffsetRanges): void {
+    this.#hidden = ranges;
+  }
+
+  #withPlaceholders(records: StoredRecord[]): StoredRecord[] {
+    if (this.#hidden.length === 0) return records;
+    return records.map(({ offset, message }) => (
+      { offset, message: inRanges(this.#hidden, offset) ? erased(message) : message }
+    ));
+  }
+
+  #withoutHidden(records: StoredRecord[]): StoredRecord[] {
+    if (this.#hidden.length === 0) return records;
+    return records.filter(({ offset }) => !inRanges(this.#hidden, offset));
   }
 
   async firstAtOrAfter(time: Nanoseconds, lowest: Offset = 0): Promise<TimeAnswer> {
