@@ -30,6 +30,7 @@ const [SIZES, ROUNDS, SETTLE_MS, POLL_MS] = smoke
 const BOUNDS = { linesMs: 1_000, namesMs: 10_000, waitMs: 50, openWaitMs: 50, idleRatio: 1.03 };
 const POLLS_WHILE_OPEN = 10;
 const FIRST_SCREEN = "devices?limit=12&day=true";
+const LIMITS = "limits: {max_message_size: 16MiB}";
 const MIB = 1024 * 1024;
 
 async function assertAllAnnounced(site: ShortStart, count: number): Promise<void> {
@@ -71,16 +72,17 @@ async function visit(site: ShortStart, count: number) {
 }
 
 /** Returns the resident MiB of the baseline and of `HEAD`, once they have been sent the house again. */
-async function idleMib(site: ShortStart, count: number): Promise<number[]> {
-  const commands = [baseline, "HEAD"].map(releasedCommand);
-  const startWith = (command: string[]) => {
-    site.broker.command = command;
-    return site.restart();
-  };
-  // A first start from source takes more memory, since it fills Deno's cache.
-  await alternating(1, commands, startWith);
-  const sizes = await alternating(ROUNDS, commands, async (command) => {
-    await startWith(command);
+async function idleMib(count: number): Promise<number[]> {
+  await using stack = new AsyncDisposableStack();
+  // Each has its own database, because the baseline cannot open one of `HEAD`.
+  const sites = [];
+  for (const commit of [baseline, "HEAD"]) {
+    const site = stack.use(await ShortStart.open(LIMITS, "", releasedCommand(commit)));
+    await announceHouse(site.port, count);
+    sites.push(site);
+  }
+  const sizes = await alternating(ROUNDS, sites, async (site) => {
+    await site.restart();
     await announceHouse(site.port, count);
     await sleep(SETTLE_MS);
     return site.broker.residentBytes() / MIB;
@@ -90,7 +92,7 @@ async function idleMib(site: ShortStart, count: number): Promise<number[]> {
 
 const lines = [];
 for (const count of SIZES) {
-  await using site = await ShortStart.open("limits: {max_message_size: 16MiB}");
+  await using site = await ShortStart.open(LIMITS);
   const bytes = await announceHouse(site.port, count);
   const [visits] = await alternating(ROUNDS, [site], () => visit(site, count));
   const [linesMs, namesMs, waitMs, openWaitMs, openMib] = [
@@ -102,7 +104,7 @@ for (const count of SIZES) {
   ]
     .map((key) => median(visits.map((each) => each[key])));
   const worst = Math.max(...visits.flatMap(({ waitMs, openWaitMs }) => [waitMs, openWaitMs]));
-  const [before, now] = await idleMib(site, count);
+  const [before, now] = await idleMib(count);
   lines.push([
     ...[count, bytes / 1_000, linesMs, namesMs, waitMs, openWaitMs, worst, openMib].map(whole),
     ...[now, before].map((mib) => mib.toFixed(1)),

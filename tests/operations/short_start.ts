@@ -11,16 +11,18 @@ export class ShortStart implements AsyncDisposable {
   /**
    * @param broker one more line below `broker`
    * @param more further top-level blocks
+   * @param command what to run in place of today's broker
    */
-  static async open(broker = "", more = ""): Promise<ShortStart> {
+  static async open(broker = "", more = "", command?: readonly string[]): Promise<ShortStart> {
     const start = new ShortStart();
-    start.broker = await BrokerProcess.start(({ port, database }) => `broker:
+    const text = ({ port, database }) => `broker:
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "${new URL(start.url).host}"}}}
   storage: {providers: {disk: {type: sqlite, file_path: ${database}}}}
   start_link: true
   ${broker}
-${more}\n`);
+${more}\n`;
+    start.broker = await BrokerProcess.start(text, undefined, command && (() => command));
     await start.#readLink();
     return start;
   }
