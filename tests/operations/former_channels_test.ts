@@ -90,6 +90,29 @@ Deno.test("05 17.50 a bridge that has read a dead letter ahead does not send it 
   for (const n of [1, 3]) await taken(reader, `letters/${n}`);
 });
 
+Deno.test("05 17.50 no later reader gets a dead letter that was deleted before its flush", async (t) => {
+  const deletions = {
+    purge: (plant) => plant.act("purge-dead-letters", { queue: "welds", id: 2 }),
+    erasure: (plant) => erase(plant, "shop/2"),
+  };
+  for (const [name, deletion] of Object.entries(deletions)) {
+    await t.step(name, async () => {
+      await using plant = await OperatedPlant.open({
+        channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
+        providerKeys: "flush_interval: 1s",
+      });
+      // A channel keeps its newest records in memory only while it has a reader.
+      using early = await WireClient.connected(plant.port);
+      await subscribed(early, "shop/__dlq/#");
+      await plant.failJobs(3);
+      await deletion(plant);
+      using late = await WireClient.connected(plant.port);
+      await subscribed(late, "shop/__dlq/#");
+      for (const n of [1, 3]) await taken(late, `shop/__dlq/${n}`);
+    });
+  }
+});
+
 Deno.test("05 17.50 over HTTP, not even a reader with an earlier cursor gets a purged dead letter", async () => {
   const port = freePort();
   await using plant = await OperatedPlant.open({

@@ -61,8 +61,8 @@ function eraseForReaders(store: LatestStore, filter: string): Promise<number> {
   });
 }
 
-/** A channel that is not configured has no tail. */
-type ErasedLog = Pick<AppendChannel, "store"> & Partial<Pick<AppendChannel, "tail">>;
+/** A channel that is not configured holds no records in memory. */
+type ErasedLog = Pick<AppendChannel, "store"> & Partial<Pick<AppendChannel, "erased">>;
 
 /**
  * A dead letter is also erased if `filter` matches the topic of its job.
@@ -108,12 +108,13 @@ export function eraseRange(log: ErasedLog, [first, end]: OffsetRanges[number]): 
 }
 
 async function eraseOffsets(
-  { store, tail }: ErasedLog,
+  log: ErasedLog,
   offsets: readonly Offset[],
   reached: (below: Offset) => void,
 ): Promise<void> {
-  await store.erase(offsets);
-  reached(offsets.at(-1)! + 1);
-  tail?.clear();
-  readAhead.forget(store);
+  await log.store.erase(offsets);
+  const below = offsets.at(-1)! + 1;
+  reached(below);
+  log.erased?.(below);
+  readAhead.forget(log.store);
 }
