@@ -332,3 +332,12 @@ Deno.test("an announcement that 0.8.0 has stored without names keeps its text, a
     `Subscribers have lost acknowledged messages. So far: ${announced}`,
   );
 });
+
+Deno.test("what an absent subscriber loses while a start restores the sessions adds to its alert", () => {
+  const [before, after] = [0, 1].map(() => new SubscriberLosses(new ManualTime()));
+  before.ofSession({ clientId: "d", durable: true }, "disk_full", 20);
+  after.load(before.note);
+  after.absences.load(before.absences.digests);
+  after.ofSession({ clientId: "d", durable: true }, "disk_full", 5);
+  assert.deepEqual(after.note.causes, { disk_full: 25 });
+});

@@ -11,7 +11,10 @@ import { DropTally, type SubscriberLossCause, type SubscriberLossNote } from "./
 
 export const SUBSCRIBER_LOSS = "subscriber_loss";
 
-/** A kill must not hide a loss. It may cost the latest figures, which spares the disk. */
+/**
+ * A kill must not hide a loss. It may cost the latest figures, which spares the disk. On a full disk they
+ * count as news, because the room that the loss has freed may be gone by the time of a later write.
+ */
 const SAVE_WITHIN_MS = { news: 0, gathering: 200, figures: 60_000 };
 
 interface LosingSession {
@@ -32,7 +35,7 @@ export class SubscriberLosses {
   changed: ((withinMs: number) => void) | undefined;
   #tally: DropTally | undefined;
 
-  constructor(private readonly clock: Clock) {}
+  constructor(private readonly clock: Clock, private readonly isDiskFull = () => false) {}
 
   /** Call it only for messages that the session would have got at QoS 1 or 2. */
   ofSession(session: LosingSession, cause: SubscriberLossCause, messages = 1): void {
@@ -59,7 +62,8 @@ export class SubscriberLosses {
     messages: number,
   ): void {
     const raises = !isAway || this.absences.add(name);
-    if (!raises && !this.#tally?.has(subscriber)) return;
+    // A start can drop messages before it calls `restored`.
+    if (!raises && !this.#tally?.has(subscriber) && !this.#tally?.recall(subscriber, name)) return;
     const now = this.clock.monotonic();
     this.#endIfOver(now);
     const tally = raises ? this.#tally ??= new DropTally() : this.#tally;
@@ -68,7 +72,8 @@ export class SubscriberLosses {
     tally.count(cause, messages, now);
     if (raises) tally.raise(subscriber, name, isAway, now);
     const { news, gathering, figures } = SAVE_WITHIN_MS;
-    this.changed?.(tally.isDue && !wasDue ? news : tally.isGathering(now) ? gathering : figures);
+    const isNews = tally.isDue && !wasDue || cause === "disk_full" && this.isDiskFull();
+    this.changed?.(isNews ? news : tally.isGathering(now) ? gathering : figures);
   }
 
   /** Call it when a session or a shared subscription has a connection again, or has ended. */

@@ -114,6 +114,11 @@ export class RoomBudget {
     if (this.storedSize < this.sizeInMemory) this.#storageLackedAt = this.clock.monotonic();
   }
 
+  /** True if the disk of the sessions' provider has too little room for the next writes. */
+  get isDiskFull(): boolean {
+    return (this.#storage?.lackingOnDisk ?? 0) > 0;
+  }
+
   /** The most that one queue may borrow. */
   get mostForOne(): number {
     return this.lends ? Math.max(0, LARGEST_BYTES - this.limits.sessionQueueBytes) : 0;
