@@ -7,6 +7,7 @@ import {
   temporaryPlace,
 } from "../support/broker_process.ts";
 import { openDatabase } from "../support/database.ts";
+import { locksOf } from "../support/file_locks.ts";
 import { check } from "../support/forecast.ts";
 import { command } from "./checked.ts";
 
@@ -45,7 +46,7 @@ Deno.test("a reload keeps the lock of snapshots that the file names by another p
   broker.signal("SIGHUP");
   await broker.line(/nothing was reloaded/);
   const { ino } = Deno.statSync(`${broker.directory}/snapshots/${LOCK_FILE}`);
-  assert.match(Deno.readTextFileSync("/proc/locks"), new RegExp(`WRITE .*:${ino} `));
+  assert.match(locksOf(broker.pid), new RegExp(`WRITE .*:${ino} `));
 });
 
 Deno.test("the check of a large closed database leaves nothing beside it", async () => {

@@ -1,8 +1,8 @@
 /** The write-ahead log holds acknowledged messages, so nothing may lead SQLite to delete it. */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
+import { locksOf } from "../support/file_locks.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -13,7 +13,7 @@ const OPTIONS = {
 };
 
 function lockedFiles({ pid, database }: BrokerProcess): string[] {
-  const locks = execFileSync("cat", ["/proc/locks"], { encoding: "utf8" });
+  const locks = locksOf(pid);
   return ["", "-shm", ".lock"].filter((side) =>
     new RegExp(`POSIX.* ${pid} \\S+:${Deno.statSync(database + side).ino} `).test(locks)
   );

@@ -4,6 +4,7 @@ import { BROADCAST_LOG, RETAINED, type StoreSpec } from "../../../src/storage/co
 import { createSchema } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 import { openDatabase } from "../../support/database.ts";
+import { locksOf } from "../../support/file_locks.ts";
 
 const SPECS: StoreSpec[] = [
   { channel: "readings", kind: "append" },
@@ -103,18 +104,6 @@ Deno.test("pages are of 2 KiB in a file made here, and of the file's own size in
     assert.deepEqual(rowsOf(other, "PRAGMA page_size"), [[8192]]);
   }));
 
-/** The locks of this process. A read of /proc/locks skips lines while other processes change theirs. */
-function ownLocks(): string {
-  return [...Deno.readDirSync("/proc/self/fdinfo")].map(({ name }) => {
-    try {
-      return Deno.readTextFileSync(`/proc/self/fdinfo/${name}`);
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return "";
-      throw error;
-    }
-  }).join("");
-}
-
 Deno.test("S86 of a database that is open only the log is opened by name, to be flushed", () =>
   inTempDir(async (file) => {
     const opened: string[] = [];
@@ -135,7 +124,7 @@ Deno.test("S86 of a database that is open only the log is opened by name, to be 
         }
         // Another process finds the locks that SQLite holds as long as the file is open.
         const { ino } = Deno.statSync(file + "-shm");
-        assert.match(ownLocks(), new RegExp(`POSIX .* \\S+:${ino} `));
+        assert.match(locksOf(Deno.pid), new RegExp(`POSIX .* \\S+:${ino} `));
       }, { flushIntervalMs: 10 });
     } finally {
       Deno.open = open;
