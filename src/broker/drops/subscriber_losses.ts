@@ -63,7 +63,7 @@ export class SubscriberLosses {
   ): void {
     const raises = !isAway || this.absences.add(name);
     // A start can drop messages before it calls `restored`.
-    if (!raises && !this.#tally?.has(subscriber) && !this.#tally?.recall(subscriber, name)) return;
+    if (!raises && !this.#tally?.recall(subscriber, name)) return;
     const now = this.clock.monotonic();
     this.#endIfOver(now);
     const tally = raises ? this.#tally ??= new DropTally() : this.#tally;

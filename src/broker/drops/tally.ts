@@ -90,12 +90,9 @@ export class DropTally {
     return now >= this.#endsAt;
   }
 
-  has(subscriber: object): boolean {
-    return this.#members.has(subscriber);
-  }
-
-  /** Recognises a member by its name, after a restart or in a new session. */
+  /** Returns true for a member. After a restart or in a new session, it recognises one by its name. */
   recall(subscriber: object, name: string): boolean {
+    if (this.#members.has(subscriber)) return true;
     const isNamed = this.#names.includes(quoted(name));
     if (isNamed) this.#members.add(subscriber);
     return isNamed;
@@ -110,7 +107,7 @@ export class DropTally {
   /** Prolongs the alert after a `count`, and asks for an announcement if there is news. */
   raise(subscriber: object, name: string, isNewAbsence: boolean, now: number): void {
     this.#endsAt = now + LASTS_MS;
-    const isNewcomer = !this.has(subscriber) && !this.recall(subscriber, name);
+    const isNewcomer = !this.recall(subscriber, name);
     if (!isNewcomer && !isNewAbsence && this.#total < GROWTH * this.#announcedTotal) return;
     this.#due ??= { since: now, hasNewcomer: false };
     if (!isNewcomer) return;
